@@ -2,7 +2,7 @@
 import { stripVTControlCharacters } from 'node:util'
 import { differenceSentences } from '../../core/lib/difference-terms.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from '../../agent/deliveries/orders/delivery-info.ts'
-import type { SshDelivery } from '../../ssh/operator/sending/send-report.ts'
+import type { SshDelivery } from '../../ssh/operator/sending/ssh-events.ts'
 import type { Context } from '../client/context.ts'
 import { explain } from '../client/failure.ts'
 import { compressedText, count, formatBytes, formatDuration, formatRate, formatTime, printable } from '../terminal/formatting.ts'

@@ -6,7 +6,8 @@ import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { TemporaryCluster, type ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
-import { asRelayed } from '../../ssh/operator/sending/send-report.ts'
+import { LateReceipts, type RelayedDelivery } from '../../ssh/operator/sending/late-receipts.ts'
+import { overSsh } from '../../ssh/operator/sending/ssh-events.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
 import { viewOf } from '../deliveries/delivery-view.ts'
@@ -44,27 +45,32 @@ export async function inCluster(
 /** Shows a delivery that all hosts get by the relayed way, and returns the exit code. */
 export async function showOverSsh(context: Context, cluster: TemporaryCluster, id: string, order?: SendOrder): Promise<number> {
   const show = viewOf(context)
-  const { code, ended } = await followToEnd(context, id, order, (event) => show(asRelayed(event)))
+  const { name: origin } = await context.api.json('GET /v1/agent')
+  const { code, ended } = await followToEnd(context, cluster, id, order, (event) => show(overSsh(event, { origin, wayOf: () => 'relay' })))
   if (!context.isJson) context.note(closingNotes(ended, cluster.sites))
-  if (code === 0) return code
-  if (ended.hook !== undefined) await cluster.settle()
-  await tellWhoRunsWhat(context, ended)
+  if (code !== 0) await tellWhoRunsWhat(context, ended)
   return code
 }
 
-/** A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled, which tells the hosts that still await their turn. */
+/** Follows a delivery until it has ended, and so have the hooks that it has begun. */
 export async function followToEnd(
   context: Context,
+  cluster: TemporaryCluster,
   id: string,
   order: SendOrder | undefined,
   show: (event: DeliveryEvent) => void,
 ): Promise<{ code: number; ended: DeliveryInfo }> {
-  let ended: DeliveryInfo | undefined
-  const observe = (event: DeliveryEvent): void => {
-    if (event.event === 'done' || event.event === 'error') ended = event.delivery
+  const delivery: RelayedDelivery = {
+    info: () => context.api.json('GET /v1/deliveries/{id}', { path: { id } }),
+    cancel: () => context.api.json('DELETE /v1/deliveries/{id}', { path: { id } }),
+    settle: () => cluster.settle(),
+    isLost: (host) => cluster.failures.has(host),
   }
-  const code = await follow(context, id, order, observe, show)
-  return { code, ended: ended?.endedAt === undefined ? await context.api.json('DELETE /v1/deliveries/{id}', { path: { id } }) : ended }
+  const receipts = new LateReceipts(delivery, show)
+  const hear = (event: DeliveryEvent): void => receipts.hear(event)
+  await follow(context, id, order, hear, () => undefined)
+  const { last, ended } = await receipts.end()
+  return { code: context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1), ended }
 }
 
 /**

@@ -8,7 +8,7 @@ import { nativePath } from '../../outputs/native-path.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { Logins } from '../../ssh/operator/logins.ts'
 import type { SendingSettings } from '../../ssh/operator/sending/host-sending.ts'
-import type { SshWay } from '../../ssh/operator/sending/send-report.ts'
+import type { SshWay } from '../../ssh/operator/sending/ssh-events.ts'
 import { keepKeys } from '../arguments/source-flags.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
@@ -96,9 +96,7 @@ async function sendPath(
     const relay: SendingSettings['relay'] = async (targets, hear) => {
       const { followToEnd, inCluster, placesOf } = await import('./in-cluster.ts')
       await inCluster(context, { ...settings, targets, logins }, { ...job, ...(await placesOf(order)) }, async (cluster, timeoutMs) => {
-        const { code, ended } = await followToEnd(context, order.id, { ...order, timeoutMs, requireAll: true }, hear)
-        hear({ event: 'done', delivery: ended })
-        if (code !== 0 && hook !== undefined) await cluster.settle()
+        const { code } = await followToEnd(context, cluster, order.id, { ...order, timeoutMs, requireAll: true }, hear)
         if (cluster.sites.size > sites.size) sites = cluster.sites
         return code
       })

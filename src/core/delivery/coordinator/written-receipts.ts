@@ -7,6 +7,8 @@ import type { Recipient } from './roster.ts'
 
 type Moment = { readonly options: CoordinatorOptions; readonly now: number }
 
+const DOUBT = 'The member had its turn and has not answered since, so it may have switched.'
+
 export function failedReceipt({ options: { order, clockAt }, now }: Moment, { name, haveBytes }: Recipient, error: Failure): MemberReceipt {
   return {
     member: name,
@@ -55,8 +57,11 @@ export function stalledReceipt(moment: Moment, recipient: Recipient, own: Member
 /** The receipt for a member that had its turn, and has not answered the recall. */
 export function unconfirmedReceipt(receipt: MemberReceipt): MemberReceipt {
   const { error } = receipt
-  const doubt = 'The member had its turn and has not answered since, so it may have switched.'
-  return error === undefined ? receipt : { ...receipt, error: { ...error, message: `${error.message} ${doubt}` } }
+  return error === undefined ? receipt : { ...receipt, error: { ...error, message: `${error.message} ${DOUBT}` } }
+}
+
+export function isUnconfirmed({ error }: Pick<MemberReceipt, 'error'>): boolean {
+  return error?.message.endsWith(DOUBT) === true
 }
 
 export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberReceipt {

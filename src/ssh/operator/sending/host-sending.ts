@@ -19,7 +19,8 @@ import type { HostSettings } from '../open-hosts.ts'
 import { LoneStart } from './lone-start.ts'
 import { Permits } from './permits.ts'
 import { RelayRounds } from './relay-rounds.ts'
-import { SendReport, type SshWay } from './send-report.ts'
+import { SendReport } from './send-report.ts'
+import type { SshWay } from './ssh-events.ts'
 import { WayChoice } from './ssh-way-choice.ts'
 
 export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook' | 'check'> {
@@ -92,9 +93,10 @@ class HostSending {
   async run(): Promise<ReturnType<SendReport['end']>> {
     const { targets, signal } = this.#settings
     const fatal = (error: unknown): void => this.#failure.abort(error)
-    await this.#prepare()
-    this.#report.begin()
+    const direct = await this.#prepare()
+    this.#report.begin(direct instanceof NeedsAgent ? undefined : direct.order.source)
     await Promise.all(targets.map((target) => this.#serve(target).catch(fatal)))
+    await this.#report.begun(this.#signal)
     this.#reading.abort()
     this.#failure.signal.throwIfAborted()
     return this.#report.end(isPolycastError(signal.reason, 'cancelled') ? serialiseError(signal.reason) : undefined)
@@ -132,7 +134,8 @@ class HostSending {
 
   /** If only the relayed way is left, a large source is not read to its end. A host that returns has it read anew. */
   #stopReading(): void {
-    this.#reading.abort()
+    const reading = this.#reading
+    void this.#report.begun(this.#signal).then(() => reading.abort())
     this.#reading = new AbortController()
     this.#direct = undefined
   }

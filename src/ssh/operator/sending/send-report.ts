@@ -1,69 +1,93 @@
 /**
- * The events of one `send --ssh`, whichever ways its hosts take. They are those of an agent's delivery, with the field `sshWay` in the
- * delivery and in each receipt. Their times count from the command's start.
+ * Joins the hosts of one `send --ssh` into one delivery, whichever ways they take. It keeps an order as a coordinator does, so the agent's
+ * own functions make its events.
  */
 import { basename } from 'node:path'
-import { fail, serialiseError, type ErrorBody, type PolycastError } from '../../../agent/base/errors.ts'
-import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
+import { fail, type ErrorBody, type PolycastError } from '../../../agent/base/errors.ts'
+import { unlessAborted } from '../../../agent/base/waiting.ts'
+import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
+import type { ShownOrder } from '../../../agent/deliveries/orders/ledger/ledger-records.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
-import { partialError, stateOf } from '../../../agent/deliveries/orders/receivers.ts'
+import { infoOf, lastEventOf, partialError, progressOf } from '../../../agent/deliveries/orders/receivers.ts'
+import type { MemberProgress } from '../../../core/delivery/coordinator/coordinator-types.ts'
 import type { DirectOutcome } from '../direct/direct-delivery.ts'
-
-export type SshWay = 'direct' | 'relay'
-
-/** A delivery over ssh. It has no way if no host was reached. */
-export type SshDelivery = DeliveryInfo & { readonly sshWay?: SshWay | 'both' }
+import type { DirectSource } from '../direct/direct-source.ts'
+import { overSsh, type LastEvent, type SshCommand, type SshWay } from './ssh-events.ts'
 
 type SourceFacts = Pick<DeliveryInfo, 'totalBytes' | 'contentId' | 'warnings'>
 type News = Pick<Extract<DeliveryEvent, { event: 'progress' }>, 'notice' | 'yielding' | 'output'>
 
-const STARTED_AT = Math.round(performance.timeOrigin)
 const TWO_VERSIONS = 'The source has changed during the delivery, so the hosts have different versions of it. Send it again.'
 
-/** An event of a delivery that all hosts get by the relayed way. */
-export function asRelayed(event: DeliveryEvent): DeliveryEvent {
-  if (event.event === 'receipt') return { ...event, receipt: withWay(event.receipt, 'relay') }
-  if (event.event === 'progress') return event
-  const members = event.delivery.members.map((one) =>
-    one.receipt === undefined ? one : { ...one, receipt: withWay(one.receipt, 'relay') },
-  )
-  const delivery: SshDelivery = { ...event.delivery, members, createdAt: STARTED_AT, sshWay: 'relay' }
-  return { ...event, delivery }
-}
-
 export class SendReport {
-  readonly #order: SendOrder & { readonly id: string }
-  readonly #origin: string
+  readonly #order: ShownOrder
+  readonly #command: SshCommand
   readonly #show: (event: DeliveryEvent) => void
-  readonly #members: Map<string, DeliveryMember>
-  readonly #ways = new Set<SshWay>()
-  readonly #warnings = new Set<string>()
-  #source: Omit<SourceFacts, 'warnings'> = {}
+  readonly #live = new Map<string, MemberProgress>()
+  readonly #ways = new Map<string, SshWay>()
   /** The bytes that have left this machine directly, and by the relayed way. */
   readonly #sent = { direct: 0, earlierRounds: 0, round: 0 }
+  /** The delivery at its beginning, and the events that wait behind its `started`. */
+  #held: { readonly order: ShownOrder; readonly events: DeliveryEvent[] } | undefined
+  #beginning = Promise.resolve()
   #error: ErrorBody | undefined
 
   /** `origin` is the name of this machine. */
   constructor(order: SendOrder & { readonly id: string }, origin: string, hosts: readonly string[], show: (event: DeliveryEvent) => void) {
-    this.#order = order
-    this.#origin = origin
+    const {
+      id,
+      source: path,
+      selector,
+      name = basename(path),
+      dest = '',
+      timeoutMs = 0,
+      rateBytesPerSec = 0,
+      priority,
+      dryRun,
+      hook,
+    } = order
+    this.#order = {
+      ...{ id, source: { kind: 'path', path }, name, selector, dest, timeoutMs, createdAt: Date.now(), createDirectories: false },
+      ...{ requiresAll: true, members: Object.fromEntries(hosts.map((host) => [host, null])) },
+      ...(dryRun === true && { placing: { dryRun } }),
+      ...(hook !== undefined && { steps: { hook } }),
+      ...(rateBytesPerSec > 0 && { rateBytesPerSec }),
+      ...(priority && { priority }),
+    }
+    this.#command = { origin, wayOf: (host) => this.#ways.get(host) }
     this.#show = show
-    this.#members = new Map(hosts.map((name) => [name, { name, state: 'waiting', haveBytes: 0 }]))
   }
 
-  begin(): void {
-    this.#show({ event: 'started', delivery: this.#delivery() })
+  /**
+   * Shows `started`. As an agent's, it has the content id only if the source is small. The hosts need not wait for that id, because their
+   * events are held back meanwhile. Without a source, all hosts take the relayed way.
+   */
+  begin(source?: Pick<DirectSource, 'ids' | 'isHeld'>): void {
+    this.#held = { order: { ...this.#order, members: { ...this.#order.members } }, events: [] }
+    // The hosts that need the ids report their failure.
+    const learning = source?.ids.then(
+      ({ contentId }) => this.learn({ contentId }),
+      () => undefined,
+    )
+    if (source?.isHeld === true) this.#beginning = learning!.then(() => this.#release())
+    else this.#release()
+  }
+
+  /** Resolves once `started` has been shown, or the signal has aborted. Until then the source must be read on. */
+  async begun(signal: AbortSignal): Promise<void> {
+    await unlessAborted(this.#beginning, signal).catch(() => undefined)
   }
 
   learn({ warnings = [], totalBytes, contentId }: SourceFacts): void {
-    this.#source = { ...this.#source, ...(totalBytes !== undefined && { totalBytes }), ...(contentId !== undefined && { contentId }) }
-    for (const warning of warnings) this.#warnings.add(warning)
+    if (totalBytes !== undefined) this.#order.totalBytes = totalBytes
+    if (contentId !== undefined) this.#order.contentId = contentId
+    if (warnings.length > 0) this.#order.warnings = [...new Set([...(this.#order.warnings ?? []), ...warnings])]
   }
 
   /** A host of the direct way lacks `leftBytes`, after `sentBytes` more have reached it. */
   progress(name: string, leftBytes: number, sentBytes: number): void {
     this.#sent.direct += sentBytes
-    this.#progress([{ name, state: 'receiving', haveBytes: (this.#source.totalBytes ?? leftBytes) - leftBytes }])
+    this.#progress([{ name, state: 'receiving', haveBytes: (this.#order.totalBytes ?? leftBytes) - leftBytes }])
   }
 
   /** Tells a person why the delivery makes no progress. */
@@ -78,13 +102,13 @@ export class SendReport {
   /** `way` is undefined for a host that was not reached. `since` is the start of its part, by `performance.now`. */
   endHost(member: string, outcome: DirectOutcome, way: SshWay | undefined, since: number): void {
     const times = { durationMs: Math.round(performance.now() - since), at: Date.now() }
-    this.#take({ member, ...outcome, totalBytes: this.#source.totalBytes ?? 0, ...times }, way)
+    this.#take({ member, ...outcome, totalBytes: this.#order.totalBytes ?? 0, ...times }, way)
   }
 
   /** The error of a host that has not got all bytes in time. */
   timeoutOf(name: string): PolycastError {
-    const { timeoutMs = 0 } = this.#order
-    return fail('delivery-timeout', { timeoutMs, have: this.#members.get(name)!.haveBytes, total: this.#source.totalBytes ?? 'unknown' })
+    const { timeoutMs, totalBytes } = this.#order
+    return fail('delivery-timeout', { timeoutMs, have: this.#live.get(name)?.haveBytes ?? 0, total: totalBytes ?? 'unknown' })
   }
 
   /** The source has failed, which fails the whole delivery. */
@@ -99,7 +123,7 @@ export class SendReport {
     if (event.event === 'started') this.#sent.earlierRounds += this.#sent.round
     this.#sent.round = facts.sentBytes
     // The content of a relayed dry run is the list of fingerprints.
-    if (this.#order.dryRun !== true || this.#source.totalBytes === undefined) this.learn(facts)
+    if (this.#order.placing?.dryRun !== true || this.#order.totalBytes === undefined) this.learn(facts)
     if (event.event === 'progress')
       return this.#progress(
         event.members.filter(({ name }) => isTheirs(name)),
@@ -110,64 +134,56 @@ export class SendReport {
   }
 
   /** Shows the last event, and returns it. `cancel` is set if the operator has interrupted the command. */
-  end(cancel: ErrorBody | undefined): Extract<DeliveryEvent, { event: 'done' | 'error' }> {
-    const members = Object.fromEntries([...this.#members].map(([name, { receipt }]) => [name, receipt ?? null]))
-    if (new Set(Object.values(members).flatMap((one) => (one?.status === 'done' && one.contentId) || [])).size > 1)
-      this.#warnings.add(TWO_VERSIONS)
-    const endedAt = Date.now()
-    const order = { members, createdAt: STARTED_AT, ended: { at: endedAt, isCancelled: false, sentBytes: this.#sentBytes } }
-    const partial = partialError(order)
-    const error = partial && (cancel ?? this.#error ?? serialiseError(partial))
-    const state = error !== undefined && error === cancel ? 'cancelled' : stateOf(order)
-    const delivery = { ...this.#delivery(), state, endedAt, ...(error && { error }) }
-    const event = error === undefined ? ({ event: 'done', delivery } as const) : ({ event: 'error', error, delivery } as const)
+  end(cancel: ErrorBody | undefined): LastEvent {
+    const order = this.#order
+    this.#release()
+    if (new Set(Object.values(order.members).flatMap((one) => (one?.status === 'done' && one.contentId) || [])).size > 1)
+      this.learn({ warnings: [TWO_VERSIONS] })
+    const error = partialError(order) && (cancel ?? this.#error)
+    order.ended = {
+      at: Date.now(),
+      isCancelled: error !== undefined && error === cancel,
+      sentBytes: this.#sentBytes,
+      ...(error && { error }),
+    }
+    const event = overSsh(lastEventOf(infoOf(order, (name) => this.#live.get(name))) as LastEvent, this.#command)
     this.#show(event)
     return event
   }
 
-  #take(given: Receipt, way: SshWay | undefined): void {
-    const { member: name, status, totalBytes, contentId } = given
-    const member = this.#members.get(name)!
-    const receipt = way === undefined ? given : withWay(given, way)
-    this.#members.set(name, { name, state: 'ended', haveBytes: status === 'done' ? totalBytes : member.haveBytes, receipt })
-    if (way !== undefined) this.#ways.add(way)
-    if (contentId !== undefined && this.#order.dryRun !== true) this.learn({ contentId })
-    if (member.receipt === undefined) this.#show({ event: 'receipt', id: this.#order.id, receipt })
+  #take(receipt: Receipt, way: SshWay | undefined): void {
+    const { member, contentId } = receipt
+    const { id, members } = this.#order
+    const isNew = members[member] === null
+    members[member] = receipt
+    if (way !== undefined) this.#ways.set(member, way)
+    if (contentId !== undefined) this.learn({ contentId })
+    if (isNew) this.#tell({ event: 'receipt', id, receipt })
   }
 
-  #progress(members: readonly DeliveryMember[], { notice, yielding, output }: News = {}): void {
-    for (const member of members) this.#members.set(member.name, { ...this.#members.get(member.name), ...member })
-    const { totalBytes } = this.#source
+  #progress(members: readonly MemberProgress[], { notice, yielding, output }: News = {}): void {
+    for (const member of members) this.#live.set(member.name, member)
+    const { id, totalBytes } = this.#order
     const news = { ...(totalBytes !== undefined && { totalBytes }), ...(notice !== undefined && { notice }), ...(yielding && { yielding }) }
-    this.#show({
-      event: 'progress',
-      id: this.#order.id,
-      ...news,
-      sentBytes: this.#sentBytes,
-      members: [...members],
-      ...(output && { output }),
-    })
+    this.#tell({ ...progressOf({ id, sentBytes: this.#sentBytes, ...news }, members), ...(output && { output }) })
+  }
+
+  #tell(event: DeliveryEvent): void {
+    if (this.#held === undefined) this.#show(overSsh(event, this.#command))
+    else this.#held.events.push(event)
+  }
+
+  #release(): void {
+    if (this.#held === undefined) return
+    const { order, events } = this.#held
+    const { contentId } = this.#order
+    this.#held = undefined
+    const delivery = infoOf({ ...order, ...(contentId !== undefined && { contentId }) })
+    this.#show(overSsh({ event: 'started', delivery }, { ...this.#command, wayOf: () => undefined }))
+    for (const event of events) this.#tell(event)
   }
 
   get #sentBytes(): number {
     return this.#sent.direct + this.#sent.earlierRounds + this.#sent.round
   }
-
-  #delivery(): SshDelivery {
-    const { id, source, selector, name = basename(source), dest = '', timeoutMs = 0, rateBytesPerSec = 0, dryRun, hook } = this.#order
-    const [way] = this.#ways
-    return {
-      ...{ id, state: 'running', origin: this.#origin, source, name, ...this.#source, selector, dest, sentBytes: this.#sentBytes },
-      ...{ createdAt: STARTED_AT, timeoutMs, requiresAll: true, members: [...this.#members.values()] },
-      ...(dryRun === true && { isDryRun: true }),
-      ...(hook !== undefined && { hook }),
-      ...(rateBytesPerSec > 0 && { rateBytesPerSec }),
-      ...(this.#warnings.size > 0 && { warnings: [...this.#warnings] }),
-      ...(way !== undefined && { sshWay: this.#ways.size > 1 ? 'both' : way }),
-    }
-  }
-}
-
-function withWay(receipt: Receipt, sshWay: SshWay): Receipt {
-  return Object.assign({ sshWay }, receipt)
 }

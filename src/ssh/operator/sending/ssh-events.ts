@@ -1,0 +1,56 @@
+/**
+ * The events of a delivery with `--ssh`, whichever ways its hosts take. They are those of an agent's delivery, with the field `sshWay` in the
+ * delivery and in each receipt. Their times count from the command's start.
+ */
+import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
+
+export type SshWay = 'direct' | 'relay'
+
+/** A delivery over ssh. It has no way if no host was reached. */
+export type SshDelivery = DeliveryInfo & { readonly sshWay?: SshWay | 'both' }
+
+export type LastEvent = Extract<DeliveryEvent, { event: 'done' | 'error' }>
+
+export interface SshCommand {
+  /** The name of this machine. */
+  readonly origin: string
+  /** Undefined for a host that has not taken a way. */
+  readonly wayOf: (host: string) => SshWay | undefined
+}
+
+const STARTED_AT = Math.round(performance.timeOrigin)
+
+/** An agent's receipt has its fields in the order of its schema. The schema is not loaded here, because zod takes longer than a small delivery. */
+const FIELDS = {
+  receipt: `member status error contentId path totalBytes receivedBytes wireBytes multicastBytes reusedBytes difference noDifference files
+    preview previousPath hook rollbackHook beforeHook onceHook differingFiles switchedBy otherPlatform engine shadowedBy version durationMs at`,
+  files: 'written unchanged removed changedHere left opened found writtenBy warnings',
+  preview: 'written replaced adjusted removed unchanged lackingBytes left opened warning',
+}
+
+/** An event as the command shows it. */
+export function overSsh<Event extends DeliveryEvent>(event: Event, { origin, wayOf }: SshCommand): Event {
+  if (event.event === 'progress') return event
+  if (event.event === 'receipt') return { ...event, receipt: shownReceipt(event.receipt, wayOf(event.receipt.member)) }
+  const { id, state, ...rest } = event.delivery
+  const members = rest.members.map((one) =>
+    one.receipt === undefined ? one : { ...one, receipt: shownReceipt(one.receipt, wayOf(one.name)) },
+  )
+  const [way, otherWay] = new Set(members.flatMap(({ name }) => wayOf(name) ?? []))
+  const delivery: SshDelivery = {
+    ...{ id, state, origin, ...rest, createdAt: STARTED_AT, members },
+    ...(way !== undefined && { sshWay: otherWay === undefined ? way : 'both' }),
+  }
+  return { ...event, delivery }
+}
+
+function shownReceipt(receipt: Receipt, sshWay: SshWay | undefined): Receipt {
+  const { files, preview } = receipt
+  const parts = { ...(files && { files: inOrder(files, 'files') }), ...(preview && { preview: inOrder(preview, 'preview') }) }
+  return { ...(sshWay && { sshWay }), ...inOrder({ multicastBytes: 0, ...receipt, ...parts }, 'receipt') }
+}
+
+function inOrder<T extends object>(value: T, kind: keyof typeof FIELDS): T {
+  const known = FIELDS[kind].split(/\s+/).filter((field) => field in value)
+  return { ...Object.fromEntries(known.map((field) => [field, undefined])), ...value }
+}
