@@ -58,7 +58,7 @@ test('the command on Windows', WITH_WINE, async (all) => {
     succeeds(await windows.cli('send', 'site', '--then', 'touch ~/hooked', ...toHost))
     await holdsSite(path.join(home, 'site'))
     assert.ok(existsSync(path.join(home, 'hooked')))
-    assert.deepEqual((await windows.lastSshArguments()).slice(-4), ['-l', 'deploy', 'web1', 'exec sh'])
+    assert.deepEqual((await windows.lastSshArguments()).slice(-4), ['-l', 'deploy', 'web1', 'exec /bin/sh'])
   })
 
   await all.test('a file goes over ssh under its own name', async () => {

@@ -38,18 +38,20 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.deepEqual([web1!.status, web2!.error!.message], ['done', 'sudo has failed on web2: it wants a password.'])
     assert.match(web3!.error!.advice, /--ask-password/)
     const wrong = await send(3, ...args, '--password-file', 'wrong')
-    assert.match(wrong['web2']!.error!.message, /does not accept the password/)
+    for (const host of ['web2', 'web3']) assert.match(wrong[host]!.error!.message, /does not accept the password/)
+    assert.doesNotMatch(wrong['web3']!.error!.advice, /--password-file/)
     assert.equal(hosts.sshdLog(3).match(/Failed password/g)!.length, 1)
     const { web1: stranger } = await send(3, 'app.conf', '--ssh', 'other@web1', '--sudo', '--password-file', 'password', ...patient)
     assert.match(stranger!.error!.message, /^sudo has failed on web1/)
     await hosts.must(1, 'test ! -e /home/other/app.conf')
   })
 
-  await t.test('a password is asked for once at a terminal, and is not shown', async () => {
+  await t.test('a password is asked for at a terminal, again after a typo, and is not shown', async () => {
     const command = 'polycast send app.conf --ssh web2,root@web1,deploy@web2:22 --ssh-except root@web1 --dest /etc/ --sudo --ssh-timeout 3m'
-    const typing = `mkfifo /tmp/keys; { until grep -qs Password /tmp/screen; do sleep 0.1; done; tail -c +4 password; cat /tmp/keys; } |`
+    const typing = `mkfifo /tmp/keys; after() { until grep -qs "$1" /tmp/screen; do sleep 0.1; done; }
+      { after Password; echo typo; after refused; tail -c +4 password; cat /tmp/keys; } |`
     const screen = await hosts.must(0, `${typing} { script -qefc '${command}' /tmp/screen || echo FAILED; : >/tmp/keys; }`)
-    assert.deepEqual([screen.match(/Password for sudo/g)!.length, /ecret|FAILED/.test(screen)], [1, false], screen)
+    assert.deepEqual([screen.match(/Password for sudo/g)!.length, /ecret|FAILED/.test(screen)], [2, false], screen)
     assert.match(screen, /2 of 2 members have/)
   })
 
@@ -102,6 +104,13 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.match(web1!.error!.message, /other users than root can change \/home\/deploy\/cache/)
   })
 
+  await t.test("sudo's log names the destination and the hook, and its logs of input and output get no key", async () => {
+    await hosts.must(2, `echo 'Defaults logfile=/var/log/sudo, loglinelen=0, log_input, log_output, !compress_io' >>/etc/sudoers`)
+    await send(0, 'app.conf', '--ssh', 'web2:/etc/', '--sudo', '--ssh-way', 'relay', '--then', 'echo reload', ...all.slice(2))
+    assert.match(await hosts.must(2, 'sed -i /log_input/d /etc/sudoers; cat /var/log/sudo'), /dest=\/etc\/ .*then-\w+=echo.+reload/)
+    await hosts.must(2, 'grep -rq sealed /var/log/sudo-io; ! grep -rE "BEGIN.*PRIVATE KEY|material" /var/log/sudo-io')
+  })
+
   await t.test('a release migrates on one host before any switches, and its undo does not', async () => {
     const migrate = 'echo $(hostname) $(cat version) $(cat /run/shared/switched) >>/run/shared/migrated; test ! -e broken'
     const args = [
@@ -142,7 +151,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     await send(0, 'app.conf', 'site/vers*', '--ssh', 'web1:/srv/www', ...flags)
     assert.equal(await hosts.must(1, listing), 'other 750\na [1]?.js other\napp.conf other\ncss/b other\nmine root\nversion other\n')
     await send(0, 'app.conf', 'wrong', '--ssh', 'web1', '--ssh-timeout', '3m')
-    assert.equal(await hosts.must(1, 'ls /home/deploy'), 'app.conf\ncache\nnode\nwrong\n')
+    assert.equal(await hosts.must(1, 'ls /home/deploy'), 'app.conf\nnode\nwrong\n')
     assert.equal((await send(3, 'app.conf', 'wrong', '--ssh', 'web2:/', '--ssh-timeout', '3m'))['web2']!.error!.code, 'dest-is-root')
     assert.equal(await hosts.must(0, 'find /var/tmp -name "polycast-sources*"'), '')
   })

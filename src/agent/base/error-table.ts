@@ -30,6 +30,9 @@ export interface ErrorRow {
   readonly isRetryable?: boolean
 }
 
+const UNTRIED_PASSWORD =
+  'A third wrong try could lock the account. Check the password. If only those hosts have another one, leave them out.'
+
 /** Every error code of Polycast. Codes are stable: scripts match on them. */
 export const ERRORS = {
   // Sources: where a content comes from when no node has it.
@@ -1640,18 +1643,33 @@ export const ERRORS = {
     variants: {
       'host-key': { advice: 'Log in once with ssh and check the host key, or add the key to known_hosts.' },
       login: {
-        advice: 'Check the user and the key. For a password, add --ask-password or --password-file; for a passphrase, use ssh-add.',
+        advice: 'Check the user and the key. For a password, add --ask-password or --password-file. For a passphrase, use ssh-add.',
+      },
+      'login-password-refused': { advice: 'Check the user and the password.' },
+      'login-password-untried': { advice: UNTRIED_PASSWORD },
+      expired: { advice: 'Log in once with ssh and change the password, or have the account renewed.' },
+      question: {
+        advice: 'Polycast gives only the password. Use a key, an open master connection, or a rule of sudo that asks nothing more.',
+      },
+      'unsafe-tools': {
+        message: 'The tools of {host} are not safe to run: {reason}.',
+        advice: 'Let only root change that program and its folders.',
       },
       sudo: {
         message: 'sudo has failed on {host}: {reason}.',
-        advice: 'The login must be allowed to run /bin/sh by sudo, and without a terminal (no requiretty).',
+        advice: 'The login must be allowed to run /bin/sh by sudo, with any arguments, and without requiretty and noexec.',
       },
+      'sudo-password-refused': {
+        message: 'sudo has failed on {host}: {reason}.',
+        advice: "Check the password. sudo usually wants the login's.",
+      },
+      'sudo-password-untried': { message: 'sudo has failed on {host}: {reason}.', advice: UNTRIED_PASSWORD },
       'sudo-password': {
         message: 'sudo has failed on {host}: {reason}.',
         advice: 'Give the password at a terminal, or in --sudo-password-file.',
       },
       'sudo-cache': {
-        message: 'The folder of --ssh-cache cannot be used with --sudo on {host}: {reason}.',
+        message: 'The folder of --ssh-cache cannot be used on {host}: {reason}.',
         advice: 'Name a folder that only root can change, such as /var/cache/polycast.',
       },
       unreachable: { advice: 'Check the name and the port, and that the host and its sshd are up.' },
@@ -1709,7 +1727,7 @@ export const ERRORS = {
         advice: "Let npm reach a registry from this machine, or name Polycast's executable for a host with glibc with --ssh-program.",
       },
       'other-version': { advice: 'Give --ssh-program an executable of the same version as this command.' },
-      'no-folder': { advice: 'Free space there, or name a folder that the login user may write to with --ssh-cache.' },
+      'no-folder': { advice: 'Free space there, and let the user write to one of these folders. --ssh-cache names another one.' },
     },
     status: 502,
   },

@@ -1,8 +1,11 @@
 /** The context of every command: the API, its output streams, and its interruption. */
+import type { ErrorBody } from '../../agent/base/errors.ts'
 import { onAbort } from '../../agent/base/waiting.ts'
 import { ApiClient, DEFAULT_API } from './api-client.ts'
 import { configuredApi } from './configured-api.ts'
 import { failure, INTERRUPTED } from './failure.ts'
+import type { SshFlags } from '../ssh/program-ssh.ts'
+import { adviceOverSsh } from '../ssh/ssh-advice.ts'
 import { LiveLines } from '../terminal/live-lines.ts'
 import { readTokenFile } from './token.ts'
 
@@ -28,6 +31,7 @@ export class Context {
   readonly interrupted: AbortSignal
   /** Set when the command runs over ssh. Maps error codes to advice that replaces the usual advice, which assumes an installed agent. */
   readonly sshAdvice: Readonly<Record<string, string>> | undefined
+  readonly #options: CommonOptions & SshFlags
   readonly #apis: readonly ApiClient[]
   #api: ApiClient
   readonly #interruption = new AbortController()
@@ -36,7 +40,9 @@ export class Context {
   /** Aborts when the command has ended. */
   readonly closed: AbortSignal = this.#closing.signal
 
-  private constructor(apis: readonly ApiClient[], { json = false, verbose = false }: CommonOptions, sshAdvice?: Context['sshAdvice']) {
+  private constructor(apis: readonly ApiClient[], options: CommonOptions, sshAdvice?: Context['sshAdvice']) {
+    const { json = false, verbose = false } = options
+    this.#options = options
     this.sshAdvice = sshAdvice
     this.#apis = apis
     this.#api = apis[0]!
@@ -115,13 +121,23 @@ export class Context {
 
   /** Prints one JSON document on standard output. */
   printJson(document: unknown): void {
-    process.stdout.write(`${JSON.stringify(document)}\n`)
+    const line = `${JSON.stringify(this.advised(document))}\n`
+    this.live.afterQuestion(() => process.stdout.write(line))
+  }
+
+  /** Over ssh, returns a copy of a document in which each field `error` has the advice that fits this command. */
+  advised<Document>(document: Document): Document {
+    const flags = this.#options
+    if (flags.ssh === undefined) return document
+    const advise = (key: string, value: Partial<ErrorBody> | undefined): unknown =>
+      key === 'error' && value?.advice !== undefined ? { ...value, advice: adviceOverSsh(value as ErrorBody, flags) } : value
+    return JSON.parse(JSON.stringify(document, advise)) as Document
   }
 
   /** Clears the progress lines, and prints text on standard output. */
   print(text: string): void {
     this.live.clear()
-    process.stdout.write(text)
+    this.live.afterQuestion(() => process.stdout.write(text))
   }
 
   /** Prints text on standard error, above the progress lines. */

@@ -69,3 +69,13 @@ test('bars', () => {
   assert.equal(percent(0, 0), '100 %')
   assert.equal(percent(1, undefined), '     ')
 })
+
+test('text that comes while a question is on the screen is printed after its answer', async () => {
+  const written: string[] = []
+  const live = new LiveLines({ write: (text) => written.push(text) > 0 })
+  await live.pauseFor(async () => {
+    live.print('note\n')
+    written.push('answer\n')
+  })
+  assert.deepEqual(written, ['answer\n', 'note\n'])
+})

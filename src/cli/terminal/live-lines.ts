@@ -23,7 +23,8 @@ export class LiveLines {
   readonly #now: () => number
   #drawn = 0
   #drawnAt = -Infinity
-  #isPaused = false
+  /** While a question is on the screen: the writes that wait for its answer. */
+  #held: (() => void)[] | undefined
 
   constructor(stream: TerminalStream, now: () => number = () => performance.now()) {
     this.#stream = stream
@@ -32,7 +33,7 @@ export class LiveLines {
 
   /** Draws these lines in place of the last ones, at most every 80 ms; does nothing where there is no terminal. */
   draw(lines: () => readonly string[]): void {
-    if (this.#stream.isTTY !== true || this.#isPaused || this.#now() - this.#drawnAt < REDRAW_MS) return
+    if (this.#stream.isTTY !== true || this.#held !== undefined || this.#now() - this.#drawnAt < REDRAW_MS) return
     this.#drawnAt = this.#now()
     const columns = Math.max(20, this.#stream.columns || 80)
     const most = Math.max(2, (this.#stream.rows || 24) - 1)
@@ -44,7 +45,7 @@ export class LiveLines {
 
   /** Prints lines that stay, above the redrawn ones, which the next `draw` brings back. */
   print(text: string): void {
-    this.#stream.write(`${this.#erasing()}${text}`)
+    this.afterQuestion(() => this.#stream.write(`${this.#erasing()}${text}`))
     this.#drawn = 0
     this.#drawnAt = -Infinity
   }
@@ -56,11 +57,20 @@ export class LiveLines {
     this.#drawn = 0
   }
 
-  /** Draws nothing while a question is on the screen. */
+  /** Draws and prints nothing while a question is on the screen. */
   pauseFor<T>(ask: () => Promise<T>): Promise<T> {
     this.clear()
-    this.#isPaused = true
-    return ask().finally(() => (this.#isPaused = false))
+    const held: (() => void)[] = (this.#held = [])
+    return ask().finally(() => {
+      this.#held = undefined
+      for (const write of held) write()
+    })
+  }
+
+  /** Calls `write` at once, or when the question on the screen has its answer. */
+  afterQuestion(write: () => void): void {
+    if (this.#held === undefined) write()
+    else this.#held.push(write)
   }
 
   #erasing(): string {

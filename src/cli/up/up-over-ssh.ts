@@ -23,7 +23,9 @@ export async function upOverSsh(given: UpWish & SshFlags & { readonly json?: boo
     const local = (flags.new ?? flags.token ?? flags.address) === undefined ? await localCluster(context) : undefined
     const onProgress = (text: string): void => void (context.isJson || context.live.draw(() => [text]))
     const hosts = await installHosts(settings, { flags, local, onProgress }).finally(() => context.live.clear())
-    context.report({ hosts }, () => [...hosts.map(lineOf), ...closingLines(hosts, typeof local === 'object'), ''].join('\n'))
+    context.report({ hosts }, () =>
+      [...context.advised(hosts).map(lineOf), ...closingLines(hosts, typeof local === 'object'), ''].join('\n'),
+    )
     return context.interrupted.aborted ? INTERRUPTED : hosts.some(({ error }) => error !== undefined) ? SOME_FAILED : 0
   })
 }

@@ -34,6 +34,9 @@ const CHECKS_PER_SILENCE = 10
 export async function runClient([program, ...args]: readonly [string, ...string[]], run: ClientRun): Promise<ClientResult> {
   const { input, outputFile, silenceMs, signal } = run
   signal?.throwIfAborted()
+  // Over ssh, root's shell names the programs that it does not trust (ssh/shared/safe-programs.ts).
+  if (process.env['UNSAFE_PROGRAMS']?.split(' ').includes(program) === true)
+    return { output: '', error: `${program} is not run, because another user can change it` }
   const child = spawn(program, args, { stdio: [input === undefined ? 'ignore' : 'pipe', outputFile ?? 'pipe', 'pipe'], signal })
   const said = { stdout: '', stderr: '' }
   const progress = new Progress(silenceMs, outputFile)

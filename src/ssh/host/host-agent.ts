@@ -10,6 +10,7 @@ import type { HostContext } from '../shared/host-context.ts'
 import { closePort, type SitePlace } from './peer-port.ts'
 import { openOwnEntrance } from '../shared/own-entrance.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from '../shared/release-log.ts'
+import { hookScript } from '../shared/safe-programs.ts'
 import { claimState, type StateWishes } from '../shared/state-folder.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../shared/switch-time.ts'
 import { startTemporaryAgent } from '../shared/temporary-agent.ts'
@@ -66,7 +67,7 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       ...{ name, data: dataDirectory, bind: address, 'swarm-port': String(port) },
       // A relative destination begins in the home directory, as for scp.
       'dest-root': [process.cwd(), '/'],
-      hook: Object.entries(hooks).map((hook) => hook.join('=')),
+      hook: Object.entries(hooks).map(([hook, command]) => `${hook}=${hookScript(command)}`),
       'hook-timeout': `${hookTimeoutMs}ms`,
     },
     temporary: { material, host: { entrance, site, clockOffsetMs } },

@@ -2,6 +2,7 @@
 import { explainOutermost } from '../../agent/base/errno.ts'
 import { serialiseError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
+import { CallSeal, SEAL_CALL } from '../shared/call-seal.ts'
 import { Channels } from '../shared/channels.ts'
 import { HOST_CALLS, type HostCalls } from './host-calls.ts'
 import type { HostContext } from '../shared/host-context.ts'
@@ -13,9 +14,14 @@ import type { HostContext } from '../shared/host-context.ts'
 const END_MS = 10_000
 
 interface Call {
-  readonly id: number
-  readonly name: keyof HostCalls
+  readonly name: keyof HostCalls | typeof SEAL_CALL
   readonly params: never
+}
+
+/** After the seal is agreed, the call is inside `sealed`. */
+interface Message extends Call {
+  readonly id: number
+  readonly sealed?: string
 }
 
 /** The arguments are the operator's version, and the line to print to tell the operator that this process has started. */
@@ -39,16 +45,23 @@ export function serveOperator(version: string, [wanted, readyLine]: readonly str
     atEnd: (run, furtherMs = 0) => steps.push({ run, limitMs: END_MS + furtherMs }),
     crash: (error) => void end(error.message),
   }
-  const answer = async ({ id, name, params }: Call): Promise<void> => {
+  let seal: CallSeal | undefined
+  const run = async ({ name, params }: Call): Promise<object> => {
     try {
-      channels.tell({ id, result: await (await HOST_CALLS[name]())(host, params) })
+      if (name !== SEAL_CALL) return { result: await (await HOST_CALLS[name]())(host, params) }
+      seal = new CallSeal()
+      return { result: seal.agree(params) && seal.publicKey }
     } catch (error) {
-      channels.tell({ id, error: serialiseError(error) })
+      return { error: serialiseError(error) }
     }
+  }
+  const answer = async ({ id, sealed, ...call }: Message): Promise<void> => {
+    if (seal === undefined) channels.tell({ id, ...(await run(call)) })
+    else channels.tell({ id, sealed: seal.close(await run({ ...call, ...seal.open(sealed) })) })
   }
   const channels = new Channels(
     { input: process.stdin, output: process.stdout },
-    { onMessage: (call) => void answer(call as Call), connect: () => undefined, onBroken: leaveSession },
+    { onMessage: (call) => void answer(call as Message), connect: () => undefined, onBroken: leaveSession },
   )
   /** When the operator is lost, the parent shell would keep waiting for its next line. So this ends the shell as well as the process. */
   function leaveSession(): void {

@@ -37,6 +37,7 @@ const HOST_ANSWERS: Answers<HostCalls> = {
   'install.inspect': z.object({
     ...{ machine: text, name: text, isNamed: z.boolean(), formerName: text.optional() },
     ...{ addresses: texts, authorities: texts, isSeed: z.boolean() },
+    rootFor: z.object({ listedAs: text, groups: z.array(z.int()).max(65_536), path: text }).optional(),
   }),
   'install.up': z.object({
     ...{ changes: texts, version: text.optional(), isOutdated: z.boolean(), command: text, notes: texts },

@@ -7,7 +7,9 @@ import { test, type TestContext } from 'node:test'
 import type { PolycastError } from '../../agent/base/errors.ts'
 import { whenAborted } from '../../agent/base/waiting.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
+import { Askpass } from './askpass.ts'
 import { Logins } from './logins.ts'
+import { SharedPassword } from './shared-password.ts'
 import { sshOptions } from '../shared/ssh-options.ts'
 
 const TARGET = { name: 'web1', host: 'web1', user: 'deploy', port: 2222 }
@@ -27,7 +29,7 @@ function logIn(t: TestContext, script: string, connectTimeoutMs = 120_000) {
 test('whatever the login script has done, scripts run in the home directory with their input and output intact', async (t) => {
   const { folder, opening } = logIn(t, String.raw`echo "$@" >args; printf 'Welcome\n\377no line end'; echo warning >&2; cd /; exec sh`)
   const shell = await opening
-  assert.match(readFileSync(join(folder, 'args'), 'utf8'), /BatchMode=yes .* -l deploy -p 2222 web1 exec sh\n$/)
+  assert.match(readFileSync(join(folder, 'args'), 'utf8'), /BatchMode=yes .* -l deploy -p 2222 web1 exec \/bin\/sh\n$/)
   assert.deepEqual(await shell.run('cat; printf größer; exit 3'), { code: 3, output: 'größer' })
   assert.deepEqual(await shell.run('head -c 4', [Buffer.from('a\nb\0')]), { code: 0, output: 'a\nb\0' })
   assert.deepEqual(await shell.handOver(`sh -c 'echo broken >&2; exit 9'`), { code: 9, output: 'broken\n' })
@@ -62,6 +64,34 @@ test('an ssh that refuses the options of later versions is started again without
   await assert.rejects(logIn(t, 'echo Bad configuration option: remotecommand >&2; exit 255').opening, { code: 'ssh-failed' })
 })
 
+test('a gateway that is denied without the agent gets it, if the configuration forwards it', async (t) => {
+  const gateway = (setting: string) =>
+    logIn(
+      t,
+      `case $* in -G*) echo forwardagent ${setting} ;; *ForwardAgent=no*) echo 'Permission denied (publickey).' >&2; exit 255 ;; *) exec sh; esac`,
+    )
+  await gateway('yes').opening
+  await assert.rejects(gateway('no').opening, { code: 'ssh-failed' })
+})
+
+test('each ssh gets the password once, and a further question is named in the error', async (t) => {
+  const over = new AbortController()
+  t.after(() => over.abort())
+  const askpass = await Askpass.open(over.signal)
+  const outcomeOf = (...prompts: string[]): Promise<unknown> => {
+    const asking = prompts.map((prompt) => `"$SSH_ASKPASS" ${shellWord(prompt)} >&2`).join('; ')
+    const sshCommand = `sh -c ${shellWord(`${asking}; echo 'Permission denied (password).' >&2; exit 255`)} ssh`
+    const login = { askpass, password: new SharedPassword({ of: 'login', read: async () => 'secret', doubt: 'a doubt' }) }
+    const opening = new Logins({ sshCommand, connectTimeoutMs: 120_000, login }).open(TARGET, over.signal)
+    return opening.catch(({ params }: PolycastError) => `${params['variant']}: ${params['reason']}`)
+  }
+  const refused = 'login-password-refused: it does not accept the password; a doubt'
+  assert.equal(await outcomeOf('(deploy@web1) Mot de passe : '), refused)
+  assert.equal(await outcomeOf('(deploy@web1) Password: ', "deploy@web1's password: "), refused)
+  assert.equal(await outcomeOf('Password: ', 'Verification code: '), 'question: it asks "Verification code:"')
+  assert.equal(await outcomeOf('Password: ', 'Current password: '), 'expired: it wants a new password, and asks "Current password:"')
+})
+
 test('sshpass may answer the question for a password', () => {
   assert.ok(sshOptions('sshpass -e ssh', {}).includes('BatchMode=no'))
   assert.ok(sshOptions('ssh -i sshpass.key', {}).includes('BatchMode=yes'))
@@ -85,6 +115,7 @@ test('an account without a shell, a missing ssh and a silent login each get thei
   const variantOf = (script: string, timeoutMs?: number) =>
     logIn(t, script, timeoutMs).opening.catch(({ params }: PolycastError) => params['variant'])
   assert.equal(await variantOf('echo This account is currently not available.; exit 1'), 'no-shell')
+  assert.equal(await variantOf('echo Password change required but no TTY available. >&2; exit 1'), 'expired')
   assert.equal(await variantOf('exec env no-such-ssh'), 'local')
   assert.equal(await variantOf('cat >/dev/null', 50), 'silent')
 })

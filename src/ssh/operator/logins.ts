@@ -2,15 +2,22 @@
  * Logs in to many hosts, at a pace that a jump host can handle. sshd drops connections at random once ten wait for their login
  * (`MaxStartups`). So fewer begin at a time, and a dropped one is tried again.
  */
-import { fail, isPolycastError } from '../../agent/base/errors.ts'
+import { fail, isPolycastError, type PolycastError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
 import { onAbort, pause, within } from '../../agent/base/waiting.ts'
 import { backoffMs } from '../../core/lib/backoff.ts'
 import { formatDuration } from '../../core/lib/quantities.ts'
 import type { SshTarget } from '../shared/host-list.ts'
-import { RemoteShell } from '../shared/remote-shell.ts'
-import { groupsKnownBy } from '../shared/ssh-options.ts'
-import { elevate, type SudoSettings } from './sudo.ts'
+import { lastWords } from '../shared/login-failure.ts'
+import { RemoteShell, type ScriptResult } from '../shared/remote-shell.ts'
+import { GUARD_EXIT, guarding } from '../shared/safe-programs.ts'
+import { groupsKnownBy, type OptionWishes } from '../shared/ssh-options.ts'
+import { isAgentForwarded } from '../shared/ssh-process.ts'
+import type { Askpass } from './askpass.ts'
+import { LoginTimeout } from './login-timeout.ts'
+import { PasswordLogin } from './password-login.ts'
+import type { SharedPassword } from './shared-password.ts'
+import { elevate, type Purpose, type SudoSettings } from './sudo.ts'
 
 const MAX_AT_ONCE = 8
 /**
@@ -26,13 +33,13 @@ const MAX_LONE_TRIES = 3
 const MAX_TRIES = 8
 const RETRY = { firstMs: 250, maxMs: 4000 }
 
-export interface LoginSettings {
+export interface LoginSettings extends Purpose {
   readonly sshCommand: string
   readonly connectTimeoutMs: number
   /** Set if a hook may run. */
   readonly mayForwardAgent?: boolean
-  /** The program that gives ssh the login's password. */
-  readonly askpass?: string | undefined
+  /** The login's password, and the way by which ssh gets it. */
+  readonly login?: { readonly password: SharedPassword; readonly askpass: Askpass } | undefined
   readonly sudo?: SudoSettings | undefined
   /** The folder of `--ssh-cache`. */
   readonly cacheFolder?: string | undefined
@@ -113,27 +120,55 @@ export class Logins {
     for (; this.#running + 1 <= this.#atOnce && this.#waiting.length > 0; this.#running++) this.#waiting.shift()!()
   }
 
-  /** Each login finds out for itself which options ssh knows, since the words that tell may come from the host. */
-  async #logIn(target: SshTarget, signal: AbortSignal, knownGroups?: number): Promise<RemoteShell> {
+  /** Each login finds out for itself which options it needs, since the words that tell may come from the host. */
+  async #logIn(target: SshTarget, signal: AbortSignal, learned: OptionWishes = {}): Promise<RemoteShell> {
     signal.throwIfAborted()
-    const { sshCommand, connectTimeoutMs, mayForwardAgent, askpass, sudo } = this.#settings
-    const wishes = { mayForwardAgent, knownGroups, askpass }
-    const shell = new RemoteShell(target, sshCommand, wishes)
-    const cancel = awakeClock.schedule(connectTimeoutMs, () => {
-      const reason = `no shell has answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
-      shell.abort(fail('ssh-failed', { host: target.name, reason, variant: 'silent' }))
-    })
+    const { sshCommand, connectTimeoutMs, mayForwardAgent, login, sudo, cacheFolder } = this.#settings
+    const { name: host } = target
+    const timeout = new LoginTimeout(connectTimeoutMs)
+    const questions = login && new PasswordLogin(login.password)
+    const asking = new AbortController()
+    const askpass = await login?.askpass.serve((pid, prompt) => timeout.untimed(questions!.answer(shell, pid, prompt)), asking.signal)
+    const wishes = { mayForwardAgent, askpass, ...learned }
+    const shell: RemoteShell = new RemoteShell(target, sshCommand, wishes)
     const unlisten = onAbort(signal, () => shell.abort(signal.reason))
+    const late = `answered within ${formatDuration(connectTimeoutMs)}`
     try {
-      await shell.logIn().finally(cancel)
-      if (sudo !== undefined) await elevate(shell, sudo, this.#settings)
+      // A login that goes on to sudo is guarded too, since another user's program could take its place there.
+      const setUp = sudo === undefined ? guarding('root', cacheFolder) : guarding('anyone', undefined)
+      let guard = await timeout.limit(shell.logIn(setUp), () => {
+        const reason = `no shell has ${late}${shell.lastWords && ` (${shell.lastWords})`}`
+        shell.abort(fail('ssh-failed', { host, reason, variant: 'silent' }))
+      })
+      questions?.accept()
+      if (sudo !== undefined && guard.code === 0) {
+        const entry = { ...this.#settings, setUp: guarding('anyone', cacheFolder), untimed: timeout.untimed }
+        const giveUp = (): void => shell.abort(fail('ssh-failed', { host, reason: `it has not ${late}`, variant: 'sudo' }))
+        guard = await timeout.limit(elevate(shell, sudo, entry), giveUp)
+      }
+      if (guard.code !== 0) shell.abort(this.#distrust(host, guard))
+      shell.ended.throwIfAborted()
       return shell
-    } catch (error) {
-      const fewer = groupsKnownBy(shell.lastWords, wishes)
-      if (fewer === undefined) throw error
-      return this.#logIn(target, signal, fewer)
+    } catch (thrown) {
+      const error = questions?.fail(host, thrown) ?? thrown
+      const knownGroups = groupsKnownBy(shell.lastWords, wishes)
+      if (knownGroups !== undefined) return this.#logIn(target, signal, { ...learned, knownGroups })
+      // A gateway may log in onwards with the agent that the operator's configuration forwards to it.
+      const isKeyDenied = isPolycastError(error, 'ssh-failed') && error.params['variant'] === 'login'
+      if (isKeyDenied && wishes.mayForwardAgent !== true && (await isAgentForwarded(target, sshCommand, signal)))
+        return this.#logIn(target, signal, { ...learned, mayForwardAgent: true })
+      throw error
     } finally {
       unlisten()
+      asking.abort()
     }
+  }
+
+  #distrust(host: string, { code, output }: ScriptResult): PolycastError {
+    const { sudo, cacheFolder } = this.#settings
+    const said = lastWords(output.split('\n').at(-2) ?? '')
+    if (code !== GUARD_EXIT.cache) return fail('ssh-failed', { host, reason: said, variant: 'unsafe-tools' })
+    const reason = said || `other users than ${sudo?.user ?? 'root'} can change ${cacheFolder}`
+    return fail('ssh-failed', { host, reason, variant: 'sudo-cache' })
   }
 }

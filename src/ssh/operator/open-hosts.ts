@@ -7,7 +7,7 @@ import type { RemoteShell } from '../shared/remote-shell.ts'
 import type { SshTarget } from '../shared/host-list.ts'
 import { ProgramSupply, type ProgramSettings } from './program/program-supply.ts'
 
-export interface HostSettings extends Omit<LoginSettings, 'cacheFolder'>, ProgramSettings {
+export interface HostSettings extends Omit<LoginSettings, 'cacheFolder' | 'hooks' | 'releaseDest'>, ProgramSettings {
   readonly targets: readonly SshTarget[]
   /** Set if some of the hosts have a login already. */
   readonly logins?: Logins

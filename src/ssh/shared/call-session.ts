@@ -1,13 +1,14 @@
 /**
- * The calling end of Polycast's process on a host. It makes calls, and takes the connections of the host's agent. The caller is the
- * operator's machine, or the host's own process when that has started another one as root.
+ * The calling end of Polycast's process on a host. It makes calls, and takes the connections of the host's agent.
+ * Under sudo the calls and their answers are sealed, because sudo may log all input and output.
  */
 import type { Duplex } from 'node:stream'
-import { deserialiseError, fail } from '../../agent/base/errors.ts'
+import { deserialiseError, fail, type PolycastError } from '../../agent/base/errors.ts'
 import { awakeClock } from '../../agent/base/time/clock.ts'
 import { unlessAborted, within } from '../../agent/base/waiting.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import { HOST_COMMAND } from './host-context.ts'
+import { CallSeal, SEAL_CALL } from './call-seal.ts'
 import { Channels } from './channels.ts'
 import { lastWords } from './login-failure.ts'
 import type { Pipes, RemoteShell, ScriptResult } from './remote-shell.ts'
@@ -30,10 +31,11 @@ export class CallSession<Calls extends CallTable<Calls>> {
   connect: () => Duplex | undefined = () => undefined
   readonly #channels: Channels
   readonly #answers = new Map<unknown, (answer: Record<string, unknown>) => void>()
-  readonly #shapes: Answers<Calls> | undefined
+  readonly #shapes: Answers<Calls>
+  #seal: Promise<CallSeal> | undefined
   #lastId = 0
 
-  private constructor(shell: RemoteShell, pipes: Pipes, shapes: Answers<Calls> | undefined) {
+  private constructor(shell: RemoteShell, pipes: Pipes, shapes: Answers<Calls>) {
     this.#shapes = shapes
     this.name = shell.target.name
     this.shell = shell
@@ -47,13 +49,13 @@ export class CallSession<Calls extends CallTable<Calls>> {
 
   /**
    * Starts the process. `program` is the shell's command line for `polycast` on that host. If it does not start, or is not of this
-   * `version`, the result says why and the shell stays usable. Without `shapes` the answers are trusted. Errors: ssh-lost.
+   * `version`, the result says why and the shell stays usable. Errors: ssh-lost.
    */
   static async start<Calls extends CallTable<Calls>>(
     shell: RemoteShell,
     program: string,
     version: string,
-    shapes?: Answers<Calls>,
+    shapes: Answers<Calls>,
   ): Promise<CallSession<Calls> | ScriptResult> {
     const started = await shell.handOver(`${program} ${HOST_COMMAND} ${version}`)
     return 'code' in started ? started : new CallSession(shell, started, shapes)
@@ -61,22 +63,40 @@ export class CallSession<Calls extends CallTable<Calls>> {
 
   /** A malformed answer ends the connection. Errors: ssh-lost, and those of the call. */
   async call<Name extends keyof Calls & string>(name: Name, params: Parameters<Calls[Name]>[1]): Promise<Awaited<ReturnType<Calls[Name]>>> {
-    const id = ++this.#lastId
-    const answer = new Promise<Record<string, unknown>>((resolve) => this.#answers.set(id, resolve))
-    this.#channels.tell({ id, name, params })
-    const { result, error } = await unlessAborted(answer, this.shell.ended).finally(() => this.#answers.delete(id))
-    if (error !== undefined) throw deserialiseError(error)
-    const { success, data } = this.#shapes?.[name].safeParse(result) ?? { success: true, data: result }
-    if (success) return data as Awaited<ReturnType<Calls[Name]>>
-    const malformed = fail('ssh-lost', { host: this.name, reason: `its answer to ${name} is malformed` })
-    this.shell.abort(malformed)
-    throw malformed
+    const seal = this.shell.isElevated ? await (this.#seal ??= this.#openSeal()) : undefined
+    const answer = await this.#ask(seal === undefined ? { name, params } : { sealed: seal.close({ name, params }) })
+    const opened = seal === undefined ? answer : seal.open(answer['sealed'])
+    if (opened?.['error'] !== undefined) throw deserialiseError(opened['error'])
+    const { success, data } = this.#shapes[name].safeParse(opened?.['result'])
+    if (opened === undefined || !success) throw this.#malformed(name)
+    return data as Awaited<ReturnType<Calls[Name]>>
   }
 
   /** Resolves when the host's process has ended. Never rejects. */
   close(): Promise<void> {
     this.#channels.close()
     return this.shell.close()
+  }
+
+  #ask(call: object): Promise<Record<string, unknown>> {
+    const id = ++this.#lastId
+    const answer = new Promise<Record<string, unknown>>((resolve) => this.#answers.set(id, resolve))
+    this.#channels.tell({ id, ...call })
+    return unlessAborted(answer, this.shell.ended).finally(() => this.#answers.delete(id))
+  }
+
+  async #openSeal(): Promise<CallSeal> {
+    const seal = new CallSeal()
+    const { result } = await this.#ask({ name: SEAL_CALL, params: seal.publicKey })
+    if (!seal.agree(result)) throw this.#malformed(SEAL_CALL)
+    return seal
+  }
+
+  /** Ends the connection, and returns the error. */
+  #malformed(call: string): PolycastError {
+    const error = fail('ssh-lost', { host: this.name, reason: `its answer to ${call} is malformed` })
+    this.shell.abort(error)
+    return error
   }
 
   async #broken(reason: string, rest: Buffer | undefined): Promise<void> {

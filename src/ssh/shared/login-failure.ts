@@ -9,6 +9,7 @@ const MAX_CHARACTERS = 500
 /** The first match decides. A jump host's refusal is followed by a line about a closed connection, so `dropped` comes last. */
 const CAUSES = [
   ['host-key', /Host key verification failed/],
+  ['expired', /(?:password|account) has expired|change your password immediately|Password change required/i],
   ['login', /Permission denied(?: \(|, please try again)|Too many authentication failures/],
   ['unreachable', /Could not resolve|connect to host|open failed/],
   ['dropped', /_exchange_identification|Connection (?:closed|reset) by/],

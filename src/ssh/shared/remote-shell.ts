@@ -1,7 +1,7 @@
 /**
  * A POSIX shell on a host, at the other end of the system's ssh (docs/specs/23-ssh.md §1).
  *
- * The login shell may be csh or fish, so it gets only the words `exec sh`. Scripts then travel on standard input, where no other user of
+ * The login shell may be csh or fish, so it gets only the words `exec /bin/sh`. Scripts then travel on standard input, where no other user of
  * the host can read them. Lines with a random mark frame each answer, so a login script may print anything.
  *
  * A shell reads ahead. So input for a script is sent only once the script runs, and the next script only once it has ended. After each
@@ -30,9 +30,8 @@ const KEEP_WRITING = String.raw`(while sleep 1 2>/dev/null && kill -0 $$ 2>/dev/
 const STOP_WRITING = '[ -z "$writer" ] || { kill -9 "$writer"; wait "$writer"; } 2>/dev/null; writer='
 /** A shell that a signal ends would skip its trap for the exit, and a signal during that trap would cut it short. */
 const TRAPS = `leave() { trap '' HUP PIPE TERM; ${STOP_WRITING}; eval "$at_exit"; at_exit=; }; trap leave EXIT; trap 'leave; exit' HUP PIPE TERM`
-const ENTER = `cd || cd /; ${KEEP_WRITING}; at_exit=; ${TRAPS}`
 /** A login script that ends with `exec zsh` never runs the remote command. zsh reads its input line by line, so `sh` gets the rest. */
-const LEAVE_ZSH = '[ -z "$ZSH_VERSION" ] || exec sh'
+const LEAVE_ZSH = '[ -z "$ZSH_VERSION" ] || exec /bin/sh'
 /** Only this much of the most recent output is kept. */
 const MAX_OUTPUT_CHARACTERS = 64 * 1024
 /** After ssh has exited, its master connection may keep the pipes open. So the wait for their last bytes is limited to this time. */
@@ -55,7 +54,8 @@ export interface Elevation {
   readonly command: (prompt: string, script: string) => string
   /** The first commands of the new shell. */
   readonly setUp: string
-  readonly answer: () => Promise<string>
+  /** `words` is the error output since the last prompt. */
+  readonly answer: (words: string) => Promise<string>
 }
 
 export interface Pipes {
@@ -113,14 +113,15 @@ export class RemoteShell {
     return lastWords(this.#errors)
   }
 
-  /** Resolves once the shell runs in the home directory, which a login script may have left. Errors: ssh-failed. */
-  async logIn(): Promise<void> {
-    if (this.#ssh.pid !== undefined) this.#send(ENTER)
+  /** Resolves once the shell has run `setUp` in the home directory, which a login script may have left. Errors: ssh-failed. */
+  async logIn(setUp: string = ':'): Promise<ScriptResult> {
+    if (this.#ssh.pid !== undefined) this.#send(entering(setUp))
     const askedAt = performance.now()
-    await this.#result()
+    const result = await this.#result()
     this.loginMs = performance.now() - askedAt
     this.#isLoggedIn = true
     this.#errors = ''
+    return result
   }
 
   /**
@@ -131,8 +132,9 @@ export class RemoteShell {
     const prompt = `${this.#mark}:password`
     const listen = (): void => {
       if (!this.#errors.includes(prompt)) return
+      const words = lastWords(this.#errors.slice(0, this.#errors.indexOf(prompt)))
       this.#errors = ''
-      answer().then(
+      answer(words).then(
         (password) => this.#ssh.stdin.write(`${password}\n`),
         (error: PolycastError) => this.abort(error),
       )
@@ -141,7 +143,7 @@ export class RemoteShell {
     this.#send(`${STOP_WRITING}; ${command(prompt, `echo ${this.#mark}:ready; exec /bin/sh`)}`)
     await this.#until('ready').finally(() => this.#ssh.stderr.off('data', listen))
     this.isElevated = true
-    this.#send(`${ENTER}; ${setUp}`, ':')
+    this.#send(entering(setUp), ':')
     return this.#result()
   }
 
@@ -273,6 +275,11 @@ export class RemoteShell {
 /** A script may have names that are not UTF-8. Most have none, and Node's own encoder is far quicker. */
 export function scriptBytes(script: string): Uint8Array {
   return /[\udc80-\udcff]/u.test(script) ? pathToBytes(script) : Buffer.from(script)
+}
+
+/** `setUp` precedes every program, since it may decide which ones can be trusted. Its exit code is kept. */
+function entering(setUp: string): string {
+  return `cd || cd /; ${setUp}\ncode=$?; ${KEEP_WRITING}; at_exit=; ${TRAPS}; (exit $code)`
 }
 
 function decoded(output: string): string {

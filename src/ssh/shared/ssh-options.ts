@@ -37,7 +37,7 @@ export function sshOptions(sshCommand: string, { mayForwardAgent, knownGroups, a
     ...OPTIONS,
     ...LATER_OPTIONS.slice(0, knownGroups).flat(),
     `BatchMode=${isAnswered ? 'no' : 'yes'}`,
-    // A wrong password is not repeated, since that may lock the account.
+    // This counts for each method, so `Logins` also ends a login that asks again.
     ...(askpass === undefined ? [] : ['NumberOfPasswordPrompts=1']),
     ...(mayForwardAgent === true ? [] : ['ForwardAgent=no']),
   ].flatMap((option) => ['-o', option])

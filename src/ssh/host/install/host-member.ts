@@ -72,8 +72,6 @@ export async function inspectMember({ listedAs }: Login): Promise<HostFacts> {
 /** Adds the missing parts, and runs `up`. `own` is the version of this process. Errors: host-not-set-up, those of `up` and `restart`. */
 export async function bringUpMember(own: string, login: Login, { isUpgrading, ...wish }: MemberWish): Promise<MemberState> {
   process.umask(0o022)
-  // When this process runs through sudo, its compile cache is disabled. The programs that it starts should not inherit that setting.
-  delete process.env['NODE_DISABLE_COMPILE_CACHE']
   if (!IS_ROOT) await claimDataDirectory()
   const [machine, record] = [await examineMachine({}), await readRecord()]
   const { config } = machine
@@ -81,8 +79,8 @@ export async function bringUpMember(own: string, login: Login, { isUpgrading, ..
   const before = await findOwnAgent(machine, isMember)
   const changes: Change[] = []
 
-  let program = await findProgram()
-  if (IS_ROOT) requireClosed(program.owner === undefined ? [LAUNCHER, PROGRAMS] : [program.path], login.groups)
+  let program = await findProgram(login.groups)
+  if (IS_ROOT && program.owner === undefined) requireClosed([LAUNCHER, PROGRAMS], login.groups)
   const isMissing = program.version === undefined
   if (isMissing && program.owner !== undefined)
     throw notSetUp(`${program.path} does not run, and belongs to ${program.owner}`, 'Repair or remove it')

@@ -1,4 +1,4 @@
-/** The calls of `polycast up --ssh` to a host. Where sudo is needed, the login user's process passes them on to a root process. */
+/** The calls of `polycast up --ssh` to a host. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { errnoOf } from '../../../agent/base/errno.ts'
@@ -8,7 +8,6 @@ import { SYSTEM_DATA_DIRECTORY } from '../../../agent/operations/config/config-p
 import { createToken, listMembers } from '../../../agent/operations/setup/local-agent.ts'
 import { examineMachine } from '../../../agent/operations/setup/machine-state.ts'
 import type { NewToken, TokenOrder } from '../../../agent/security/trust/trust-api.ts'
-import type { CallSession } from '../../shared/call-session.ts'
 import type { HostContext } from '../../shared/host-context.ts'
 import { bringUpMember, HAS_SYSTEMD, inspectMember, type Login, type MemberState, type MemberWish } from './host-member.ts'
 import type { HostFacts } from '../../shared/install-plan.ts'
@@ -24,16 +23,15 @@ export interface InstallCalls {
 }
 
 let login: Login
-let root: CallSession<InstallCalls> | undefined
 
 /**
  * The first call to a host. It decides which user's agent to set up. An existing agent is preferred. If there is none, the agent is root's
- * where it can run as a service, and the login user's otherwise.
+ * where it can run as a service, and the login user's otherwise. For root's, the answer has `rootFor`, and the operator comes back by sudo.
  */
 export async function inspectHost(
-  host: HostContext,
+  _host: HostContext,
   { service, ...given }: Partial<Login> & { readonly listedAs: string; readonly service?: boolean | undefined },
-): Promise<HostFacts> {
+): Promise<HostFacts & { readonly rootFor?: Login }> {
   login = { groups: process.getgroups?.() ?? [], path: process.env['PATH'] ?? '', ...given }
   const refuse = (reason: string): Error => fail('service-impossible', { reason })
   if (service === true && !HAS_SYSTEMD) throw refuse('systemd does not run on this machine')
@@ -42,27 +40,23 @@ export async function inspectHost(
   if (own.authorities.length > 0 && service === true) throw refuse(`the member ${own.name} belongs to the login user`)
   const isRoots = existsSync(join(SYSTEM_DATA_DIRECTORY, 'trust'))
   if (own.authorities.length > 0 || !(isRoots || (HAS_SYSTEMD && service !== false))) return own
-  const { complaint } = await runOnHost(['sudo', '-n', 'sh', '-c', ':'])
-  if (complaint === undefined) {
-    root = await (await import('./root-session.ts')).startAsRoot<InstallCalls>(host, login.listedAs)
-    return root.call('install.inspect', login)
-  }
+  const { complaint } = await runOnHost(['sudo', '-n', '/bin/sh', '-c', ':'])
+  if (complaint === undefined) return { ...own, rootFor: login }
   if (isRoots) throw notSetUp(`its agent needs root, and ${complaint}`, 'Log in as root, or allow sudo without a password')
   if (service === true) throw refuse(`it needs root, and ${complaint}`)
   return own
 }
 
 export async function bringUpHost({ version }: HostContext, wish: MemberWish): Promise<MemberState> {
-  if (root !== undefined) return root.call('install.up', wish).then((state) => ({ ...state, command: `sudo ${state.command}` }))
   return bringUpMember(version, login, wish).catch((error: Error) => {
     throw 'syscall' in error && errnoOf(error) !== undefined ? notSetUp(error.message) : error
   })
 }
 
-export async function membersAtHost(_host: HostContext, params: null): Promise<readonly Member[]> {
-  return root?.call('install.members', params) ?? listMembers((await examineMachine({})).config)
+export async function membersAtHost(_host: HostContext, _params: null): Promise<readonly Member[]> {
+  return listMembers((await examineMachine({})).config)
 }
 
 export async function tokenAtHost(_host: HostContext, order: TokenOrder): Promise<NewToken> {
-  return root?.call('install.token', order) ?? createToken((await examineMachine({})).config, order)
+  return createToken((await examineMachine({})).config, order)
 }

@@ -36,12 +36,15 @@ export interface InstalledProgram {
   readonly owner?: string | undefined
 }
 
-/** The `polycast` that this user's commands run, or the place for one. */
-export async function findProgram(): Promise<InstalledProgram> {
+/** The `polycast` that this user's commands run, or the place for one. `groups` are those of the login. Errors: host-not-set-up. */
+export async function findProgram(groups: readonly number[]): Promise<InstalledProgram> {
   const folders = [...(process.env['PATH'] ?? '').split(':').filter((one) => one.startsWith('/')), '/usr/bin']
   const isFile = (file: string): boolean => existsSync(file) && statSync(file).isFile()
   const path = [LAUNCHER, ...folders.map((folder) => join(folder, 'polycast'))].find(isFile)
   if (path === undefined) return { path: LAUNCHER, version: undefined }
+  if (IS_ROOT) requireClosed([path], groups)
+  if (process.env['UNSAFE_PROGRAMS']?.includes(' node') === true && realpathSync(path).includes('/node_modules/'))
+    throw notSetUp(`other users than root can change the Node that runs ${path}`, 'Let only root write there')
   const version = await versionOf([path])
   const isScript = lstatSync(path).size < MAX_SCRIPT_BYTES
   const isOwnPlace = path === LAUNCHER && lstatSync(path).isFile()

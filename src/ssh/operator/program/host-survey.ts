@@ -3,6 +3,7 @@ import { fail, type PolycastError } from '../../../agent/base/errors.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { isSupportedNode } from '../../../core/lib/runtime/node-versions.ts'
 import { FILE_LIST, ROOT_PREFIX } from '../../shared/cache-layout.ts'
+import { IS_SAFE_POLYCAST } from '../../shared/safe-programs.ts'
 import type { Processor } from './pinned-packages.ts'
 import type { TimedShell } from './timed-shell.ts'
 
@@ -77,13 +78,13 @@ esac`
 
 /**
  * Looks for a version of one of the `builds`. A version counts if no file of its list is missing or has changed since. This runs for
- * every command, so it starts only three programs. Errors: host-unfit, ssh-lost.
+ * every command, so it starts only three programs, except for root. Errors: host-unfit, ssh-lost.
  */
 export async function surveyHost(shell: TimedShell, builds: readonly string[], cacheFolder: string | undefined): Promise<Survey> {
   const script = String.raw`
 set -- $(uname -sm); machine=$2; user=$(id -u); found=
 printf '%s\n' "system=$1" "machine=$2" "connection=$SSH_CONNECTION"
-command -v polycast >/dev/null && echo polycast=yes
+program=$(command -v polycast) && ${IS_SAFE_POLYCAST} && echo polycast=yes
 is_whole() {
   while read -r file; do [ -f "$version/$file" ] && ! [ "$version/$file" -nt "$version/${FILE_LIST}" ] || return; done
 }
@@ -95,6 +96,7 @@ for root do
   [ -z "$found" ] && ${IS_PRIVATE} || continue
   for version in ${builds.map((build) => `"$root/${build}-$machine"-*`).join(' ')}; do
     [ -s "$version/${FILE_LIST}" ] && is_whole <"$version/${FILE_LIST}" && read -r found <"$version/${FILE_LIST}" || continue
+    [ -z "$trusted_uid" ] || [ -z "$(unsafe "$version/node")" ] || continue
     printf '%s\n' "version=$version" "kind=$found"
     (cd "$root" && printf 'held=%s\n' node-* app-* polycast-*)
     break
@@ -109,8 +111,7 @@ done`
     roots: [...new Set(values('root'))],
     cached: folder === undefined ? undefined : { folder, isExecutable: values('kind').includes('polycast') },
     held: values('held'),
-    // An installed package has many files, and any of them could belong to the login user.
-    hasPolycast: values('polycast').length > 0 && !shell.untimed.isElevated,
+    hasPolycast: values('polycast').length > 0,
   }
 }
 

@@ -1,0 +1,24 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ERRORS, type ErrorRow } from '../../agent/base/error-table.ts'
+import { fail } from '../../agent/base/errors.ts'
+import { adviceOverSsh } from './ssh-advice.ts'
+
+test('no advice of the table says to add a flag that was given', () => {
+  const flags = { sudo: true, passwordFile: 'secret', release: true, force: true, mkdir: true, sshCache: '/cache', upload: true }
+  for (const [code, row] of Object.entries<ErrorRow>(ERRORS))
+    for (const { advice = '' } of [row, ...Object.values(row.variants ?? {})])
+      assert.doesNotMatch(
+        adviceOverSsh({ code, advice }, flags),
+        /add --(?:sudo|ask-password|release|force)|with --mkdir|--ssh-cache names/i,
+      )
+})
+
+test('advice keeps the flags that were not given, and assumes no agent', () => {
+  const denied = fail('ssh-failed', { host: 'web1', reason: 'Permission denied', variant: 'login' })
+  assert.equal(adviceOverSsh(denied, {}), denied.advice)
+  assert.equal(adviceOverSsh(denied, { askPassword: true }), 'Check the user and the key. For a passphrase, use ssh-add.')
+  assert.match(adviceOverSsh({ code: 'dest-not-writable', advice: '' }, {}), /add --sudo/)
+  assert.match(adviceOverSsh({ code: 'dest-not-writable', advice: '' }, { sudoUser: 'www' }), /^Hosts write as www/)
+  assert.doesNotMatch(adviceOverSsh(fail('cancelled', { reason: 'Ctrl-C' }), {}), /Agents/)
+})
