@@ -84,6 +84,7 @@ export class DeliveryView {
         return
       case 'error':
         this.#tellLateReceipts(event.delivery)
+        if (this.#context.sshAdvice !== undefined) this.#context.print(unfinishedLines(event.delivery))
         this.#context.note(warningLines(event.delivery))
         this.#context.print(summary(event.delivery, this.#context.isVerbose))
         this.#context.note(explain({ ...event.error, advice: this.#context.sshAdvice?.[event.error.code] ?? event.error.advice }))
@@ -185,6 +186,12 @@ export function receiptLines(
 /** The line of a member that waits for its window. The time is this machine's local time. */
 export function readyLine({ name, windowAt = 0 }: Pick<DeliveryMember, 'name' | 'windowAt'>): string {
   return `${printable(name)}: ready  waits for its window until ${formatTime(windowAt)}\n`
+}
+
+/** The members without a receipt, as after a pause. Over ssh no later command can name them. */
+function unfinishedLines({ members }: DeliveryInfo): string {
+  const open = members.filter(({ receipt }) => receipt === undefined)
+  return open.map(({ name, state }) => `${printable(name)}: unfinished  ${STATE_WORDS[state] ?? 'still receiving'}\n`).join('')
 }
 
 function undoLine(receipt: Receipt): string {

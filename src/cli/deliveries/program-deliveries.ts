@@ -40,7 +40,7 @@ export function addDeliveries(program: Command): void {
   const releases = apiCommand(program, 'releases [dest]', 'show the releases at a destination, and the one that each member runs')
   releases.addHelpText('before', examples('polycast releases /srv/app', 'polycast releases /srv/app --ssh hosts.txt'))
   releases.option('--all', 'include every machine of the inventory, also those that are off, and say since when one lacks its release')
-  addSshFlags(releases, ['api', 'tokenFile', 'all']).action(
+  addSshFlags(releases).action(
     orOverSsh(
       withAgent(async () => (await import('./release-commands.ts')).showReleases),
       async () => (await import('../ssh/ssh-commands.ts')).releasesOverSsh,
@@ -66,7 +66,7 @@ function addUndo(parent: Command): void {
   const dest = new Option('--dest <path>', 'the destination, if the release is given by its id')
   const before = new Option('--before <command>', "run this before the switch, in place of the release's command")
   const then = new Option('--then <command>', "run this after the switch, in place of the release's command")
-  addSshFlags(command, ['api', 'tokenFile', 'to', 'detach'], before, then, hookTimeoutFlag(), dest).action(
+  addSshFlags(command, before, then, hookTimeoutFlag(), dest).action(
     orOverSsh(
       withAgent(async () => (await import('./steering-commands.ts')).undo, 'handle'),
       async () => (await import('../ssh/ssh-commands.ts')).undoOverSsh,

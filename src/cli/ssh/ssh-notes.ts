@@ -8,6 +8,7 @@ import { namesText } from '../terminal/outcome-view.ts'
 
 /** Replaces advice that would name the options or commands of an installed agent. */
 export const SSH_ADVICE: Readonly<Record<string, string>> = {
+  cancelled: 'Run the command again: hosts are not sent the files that they have.',
   'delivery-paused':
     'The other hosts have not switched. Fix the cause and run the command again; --max-failed allows failures, except on the host of --once. polycast undo DEST --ssh … rolls a release back.',
   'delivery-partial': 'Fix the causes and run the command again: hosts are not sent the files that they have.',
