@@ -25,6 +25,8 @@ export interface HookCall {
   dest: string
   /** The hook of a release runs in `path`. Other hooks run in the agent's working directory. */
   isRelease?: true
+  /** A path to the opened folder of a release, which no link can redirect. */
+  directory?: string
 }
 
 /** The hooks of a node. */
@@ -75,7 +77,7 @@ export class ShellHooks implements Hooks {
     const running = runScript({
       // Sending stdout and stderr through one pipe keeps their lines in order.
       script: `exec 2>&1; ${call.isRelease === true ? anchored(script, agentDirectory) : script}`,
-      directory: call.isRelease && call.path,
+      directory: call.isRelease && (call.directory ?? call.path),
       environment: { ...settings.environment, ...variablesOf(call) },
       input: new Uint8Array(0),
       timeoutMs: settings.timeoutMs,
