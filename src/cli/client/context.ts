@@ -77,12 +77,16 @@ export class Context {
    * Creates the context for a command that starts its own agent and then passes it to `useAgent`. The environment variables and files that
    * point to an existing cluster are ignored.
    */
-  static async overSsh(options: CommonOptions, advice: NonNullable<Context['sshAdvice']>): Promise<Context> {
+  static async overSsh(options: CommonOptions, advice: NonNullable<Context['sshAdvice']> = {}): Promise<Context> {
     return new Context([await ApiClient.at(DEFAULT_API)], options, advice)
   }
 
   async useAgent(url: string): Promise<void> {
     this.#api = await ApiClient.at(url)
+  }
+
+  get isOverSsh(): boolean {
+    return this.#options.ssh !== undefined
   }
 
   /** The agent that the command talks to. */
@@ -127,10 +131,9 @@ export class Context {
 
   /** Over ssh, returns a copy of a document in which each field `error` has the advice that fits this command. */
   advised<Document>(document: Document): Document {
-    const flags = this.#options
-    if (flags.ssh === undefined) return document
+    if (!this.isOverSsh) return document
     const advise = (key: string, value: Partial<ErrorBody> | undefined): unknown =>
-      key === 'error' && value?.advice !== undefined ? { ...value, advice: adviceOverSsh(value as ErrorBody, flags) } : value
+      key === 'error' && value?.advice !== undefined ? { ...value, advice: adviceOverSsh(value as ErrorBody, this.#options) } : value
     return JSON.parse(JSON.stringify(document, advise)) as Document
   }
 
