@@ -151,7 +151,7 @@ function ruleText(name: string, { scope, needs, excludes = {} }: FlagRow): strin
     ...(needs === undefined ? [] : [`needs ${needs.oneOf.map((other) => flagOf(other)).join(' or ')}`]),
     ...(excluded.length === 0 ? [] : [`not with ${excluded.map((other) => flagOf(other)).join(', ')}`]),
   ]
-  return rules.join('; ').replaceAll(/--[a-z-]+|s3:\/\//g, '`$&`')
+  return rules.join('; ').replaceAll(/--[a-z-]+|\w+:\/\//g, '`$&`')
 }
 
 function configurationPage(): string {

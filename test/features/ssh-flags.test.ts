@@ -47,6 +47,11 @@ test('flags over ssh', async (t) => {
     for (const name of ['fit', 'unfit']) assert.deepEqual(readFileSync(hosts.at(name, 'got')), readFileSync(source))
   })
 
+  await t.test('with a rate that agents refuse, --differences always leaves the delivery on the direct way', async () => {
+    const { ways, notes } = await send('fit', '--differences', 'always', '--rate', '100kbit')
+    assert.deepEqual([ways, notes.includes('--differences always had no effect on fit')], ['direct', true])
+  })
+
   await t.test('a flag that overrules --ssh-way direct is named', async () => {
     const { ways, notes } = await send('fit', '--ssh-way', 'direct', '--priority', 'low')
     assert.equal(ways, 'relay')

@@ -15,8 +15,10 @@ interface GivenFlag {
 /** `source` is that of the order: an absolute path, a URL or a content. */
 const SCOPES: Record<FlagScope, (source: string, values: Values) => boolean> = {
   paths: isPath,
-  URLs: (source) => !isPath(source) && source.includes('://'),
-  'paths and URLs': (source) => isPath(source) || source.includes('://'),
+  URLs: isUrl,
+  'URLs other than hf://': (source) => isUrl(source) && !/^hf:/i.test(source),
+  'paths and URLs': (source) => isPath(source) || isUrl(source),
+  'paths, contents and s3:// prefixes': (source) => !isUrl(source) || /^s3:\/\/(?:[^/]*|.*\/)$/i.test(source),
   's3:// sources': (source) => /^s3:\/\//i.test(source),
   'deliveries without --release': (_source, { release }) => release === undefined,
   // A release that fails may run the hooks of the one before it.
@@ -87,6 +89,10 @@ function isInScope({ scope }: FlagRow, source: string, values: Values): boolean 
 
 function isPath(source: string): boolean {
   return isAbsolute(source) || /^file:\/\//i.test(source)
+}
+
+function isUrl(source: string): boolean {
+  return !isPath(source) && source.includes('://')
 }
 
 async function refuse(reason: string): Promise<never> {

@@ -27,7 +27,15 @@ export type DirectEffect =
   | { readonly kind: 'relays' | 'prefers'; readonly reason: string; readonly values?: readonly string[] }
 
 /** The deliveries that a flag is for. It is idle in all others. */
-export type FlagScope = 'paths' | 'URLs' | 'paths and URLs' | 's3:// sources' | 'deliveries without --release' | 'hooks'
+export type FlagScope =
+  | 'paths'
+  | 'URLs'
+  | 'URLs other than hf://'
+  | 'paths and URLs'
+  | 'paths, contents and s3:// prefixes'
+  | 's3:// sources'
+  | 'deliveries without --release'
+  | 'hooks'
 
 /** The way is chosen while the command runs, so both ways over ssh refuse a flag, or neither does. */
 export type FlagRow = { readonly agents: FlagEffect } & (
@@ -57,6 +65,8 @@ const HOOK = { agents: works("a hook's name"), relayed: works('a command'), dire
 const RELEASING = relayedOnly('a shell keeps no releases')
 const OF_RELEASE = { ...RELEASING, needs: { oneOf: ['release'], reason: 'it applies only to a release' } } as const
 const OF_URL = { ...relayedOnly('only an agent reads a URL'), scope: 'URLs' } as const
+const FORGOTTEN = { kind: 'idle', reason: 'only installed agents remember what a URL gave before' } as const
+const OF_EARLIER_READ = { ...OF_URL, relayed: FORGOTTEN, direct: FORGOTTEN } as const
 const OF_S3 = { ...OF_URL, scope: 's3:// sources' } as const
 const BATCHING = relayedOnly('only agents take turns')
 
@@ -109,7 +119,7 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   mode: EVERYWHERE,
   owner: EVERYWHERE,
   group: EVERYWHERE,
-  times: EVERYWHERE,
+  times: { ...EVERYWHERE, scope: 'paths, contents and s3:// prefixes' },
 
   release: RELEASING,
   keep: OF_RELEASE,
@@ -141,8 +151,8 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   name: EVERYWHERE,
   fresh: { ...EVERYWHERE, direct: works('it always reads the whole source'), scope: 'paths and URLs' },
   header: OF_URL,
-  sourceKey: OF_URL,
-  staleIfError: OF_URL,
+  sourceKey: { ...OF_EARLIER_READ, scope: 'URLs other than hf://' },
+  staleIfError: OF_EARLIER_READ,
   s3Endpoint: OF_S3,
   s3Region: OF_S3,
   s3PathStyle: OF_S3,

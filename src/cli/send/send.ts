@@ -91,7 +91,7 @@ export async function sendWith(context: Context, source: string, options: SendOp
   if (isListedHere) await refuseEmptyRelease(given)
   const prepare = async (): Promise<SendOrder> => {
     const ready = await uploadIfMeant(context, given, options)
-    return isListedHere ? confirmLosses(context, ready, given.source) : ready
+    return isListedHere ? confirmLosses(context, ready, given) : ready
   }
   const body = await prepare().catch((error: unknown) => {
     if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error

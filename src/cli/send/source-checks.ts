@@ -39,20 +39,20 @@ export async function warnOfIdleFlags(
 }
 
 /** Refuses a release without any entry, which usually comes from a build that has failed. Errors: source-empty. */
-export async function refuseEmptyRelease({ source: path, release, allowEmpty }: SendOrder): Promise<void> {
-  if (release !== true || allowEmpty === true || !isAbsolute(path)) return
+export async function refuseEmptyRelease({ source: path, sources, release, allowEmpty }: SendOrder): Promise<void> {
+  if (release !== true || allowEmpty === true || sources !== undefined || !isAbsolute(path)) return
   // The agent reports a path that cannot be read.
   if ((await readdir(path).catch(() => undefined))?.length === 0) throw await failure('source-empty', { path })
 }
 
 /**
  * Asks a person at a terminal before an order that would cost members their files by a likely mistake. A script goes on, and gets a
- * warning. `path` is the order's source on this machine. Returns the order to give. Errors: source-empty, usage.
+ * warning. `local` is the order before any upload, with its paths on this machine. Returns the order to give. Errors: source-empty, usage.
  */
 export async function confirmLosses(
   context: Context,
   order: SendOrder,
-  path: string,
+  local: SendOrder,
   receiptsOf: Receipts = (dry) => receiptsFromAgent(context, dry),
 ): Promise<SendOrder> {
   const { allowEmpty, dryRun, placing } = order
@@ -61,7 +61,10 @@ export async function confirmLosses(
   if (allowEmpty === true || dryRun === true || !hasPerson) return order
   const { id: _id, ...unnamed } = order
   const dry = { ...unnamed, dryRun: true, allowEmpty: true, timeoutMs: Math.min(order.timeoutMs || Infinity, DRY_RUN_MS) }
-  if (isAbsolute(path) && (await hasNoFiles(path))) return confirmEmpty(context, order, path, await receiptsOf(dry))
+  const { pathsOf } = await import('../../agent/base/source-choice.ts')
+  const paths = isAbsolute(local.source) ? pathsOf(local.source, local) : []
+  if (paths.length > 0 && (await Promise.all(paths.map(hasNoFiles))).every(Boolean))
+    return confirmEmpty(context, order, paths.join(', '), await receiptsOf(dry))
   if (placing?.delete === true && placing.maxDelete === undefined && order.release !== true)
     await confirmDelete(context, order, await receiptsOf(dry))
   return order

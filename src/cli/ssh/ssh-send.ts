@@ -73,7 +73,7 @@ async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hook
     if (cluster.history.some(({ id }) => id === given.id))
       throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
     await keepKeys(given, options, context)
-    const order = await withId(await confirmLosses(context, given, given.source))
+    const order = await withId(await confirmLosses(context, given, given))
     return showOverSsh(context, cluster, order.id, { ...order, timeoutMs, requireAll: true })
   })
 }
@@ -109,13 +109,11 @@ async function sendPath(
   try {
     // The first logins start in this turn, before the code that delivers is loaded.
     await new Promise(setImmediate)
-    const order = await confirmLosses(context, given, given.source, async (dry) => {
+    const order = await confirmLosses(context, given, given, async (dry) => {
       const { delivery } = await send(dry, () => undefined, { way: 'auto' })
       return delivery.members.flatMap(({ receipt }) => receipt ?? [])
     })
-    // A dry run sends no files, so it brings no program for the sake of their transfer.
-    const [preferring] = order.dryRun === true ? [] : flagsOnDirectWay('prefers', order.source, options)
-    const last = await send(order, viewOf(context), { prefersAgent: preferring?.reason })
+    const last = await send(order, viewOf(context), { prefersAgent: await whyAgentIsPreferred(order, options) })
     if (order.dryRun !== true) warnOfDirectWay(context, last.delivery, order.source, options)
     if (!context.isJson) context.note(closingNotes(last.delivery, sites))
     return context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1)
@@ -123,6 +121,15 @@ async function sendPath(
     context.live.clear()
     await logins.close()
   }
+}
+
+async function whyAgentIsPreferred(order: SendOrder, options: Options): Promise<string | undefined> {
+  const [preferring] = flagsOnDirectWay('prefers', order.source, options)
+  // A dry run sends no files, so it brings no program for the sake of their transfer.
+  if (preferring === undefined || order.dryRun === true) return undefined
+  // The direct way also takes orders that an agent would refuse, such as one with a very low rate.
+  const { sendOrder } = await import('../../agent/deliveries/orders/order-requests.ts')
+  return sendOrder.safeParse(order).success ? preferring.reason : undefined
 }
 
 /** Names the flags that the direct way has not carried out. A setting of the relayed way is named only if no host has taken that way. */
