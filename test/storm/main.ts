@@ -5,6 +5,8 @@ import { CHECKS } from './checks/violation.ts'
 import { leftOutHere, runStorm, type Verdict } from './launch.ts'
 import { commandFor, describeViolation, summaryOf } from './report.ts'
 import { SCENES } from './scenes/all-scenes.ts'
+import { playOverSsh } from './ssh/ssh-launch.ts'
+import { SSH_SCENES } from './ssh/ssh-scenes.ts'
 import type { StormOptions } from './storm-options.ts'
 
 const USAGE = `Usage: npm run storm -- [options]
@@ -17,6 +19,8 @@ const USAGE = `Usage: npm run storm -- [options]
   --thorough     frequent faults, and no end before each kind of scene and fault was played, as in CI
   --keep         keep the logs and the agents' data
   --sabotage     break each promise, and fail unless each check fires
+  --ssh          the storm over ssh, which plays each of its scenes once: ${Object.keys(SSH_SCENES).join(' ')}
+  --checkout DIR with --ssh: run the program of another built checkout
 `
 
 interface Plan {
@@ -38,6 +42,8 @@ function planOf(args: string[]): Plan | undefined {
     thorough: flag,
     keep: flag,
     sabotage: flag,
+    ssh: flag,
+    checkout: text,
   }
   try {
     const { values } = parseArgs({ args, options })
@@ -45,11 +51,13 @@ function planOf(args: string[]): Plan | undefined {
     const seconds = Number(values.seconds ?? (values.sabotage ? 2 : 75))
     const runs = Number(values.runs ?? (values.minutes === undefined ? 1 : Infinity))
     const minutes = Number(values.minutes ?? Infinity)
-    const only = values.only?.split(',') ?? (values.sabotage ? ['series'] : undefined)
-    if (!Number.isInteger(seed) || ![seconds, runs, minutes].every((number) => number > 0) || only?.some((name) => !(name in SCENES)))
+    const only = values.only?.split(',') ?? (values.sabotage && !values.ssh ? ['series'] : undefined)
+    const scenes = values.ssh ? SSH_SCENES : SCENES
+    if (!Number.isInteger(seed) || ![seconds, runs, minutes].every((number) => number > 0) || only?.some((name) => !(name in scenes)))
       return undefined
+    if (values.ssh ? values.busy || values.thorough || values.seconds !== undefined : values.checkout !== undefined) return undefined
     const flags = { isBusy: values.busy, isThorough: values.thorough, isKept: values.keep, isSabotaged: values.sabotage }
-    return { first: { seed, seconds, only, ...flags }, runs, minutes }
+    return { first: { seed, seconds, only, isOverSsh: values.ssh, checkout: values.checkout, ...flags }, runs, minutes }
   } catch {
     return undefined // An unknown flag, or one without its value.
   }
@@ -77,13 +85,14 @@ async function main(): Promise<number> {
     process.stderr.write(USAGE)
     return 2
   }
-  const leftOut = leftOutHere()
+  const leftOut = plan.first.isOverSsh === true ? undefined : leftOutHere()
   const failed: StormOptions[] = []
   let [runs, exitCode] = [0, 0]
   for (; runs < plan.runs && performance.now() < plan.minutes * 60_000; runs++) {
     const options = { ...plan.first, seed: plan.first.seed + runs }
     print(`== ${commandFor(options)}`)
-    const code = report(options, await runStorm(options, leftOut === undefined))
+    const code =
+      options.isOverSsh === true ? await playOverSsh(options, print) : report(options, await runStorm(options, leftOut === undefined))
     if (code !== 0) failed.push(options)
     exitCode = Math.max(exitCode, code)
   }

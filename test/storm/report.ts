@@ -34,12 +34,19 @@ export function summaryOf(history: History): string {
 }
 
 /** The command that plays the same scenes and faults again. */
-export function commandFor({ seed, seconds, only, isBusy, isThorough, isSabotaged }: StormOptions): string {
-  const flags = { [`--only ${only?.join()}`]: only !== undefined, '--busy': isBusy, '--thorough': isThorough, '--sabotage': isSabotaged }
-  return [`npm run storm -- --seed ${seed} --seconds ${seconds}`, ...Object.keys(flags).filter((flag) => flags[flag])].join(' ')
+export function commandFor({ seed, seconds, only, isBusy, isThorough, isSabotaged, isOverSsh, checkout }: StormOptions): string {
+  const flags = {
+    [isOverSsh === true ? '--ssh' : `--seconds ${seconds}`]: true,
+    [`--only ${only?.join()}`]: only !== undefined,
+    [`--checkout ${checkout}`]: checkout !== undefined,
+    '--busy': isBusy,
+    '--thorough': isThorough,
+    '--sabotage': isSabotaged,
+  }
+  return [`npm run storm -- --seed ${seed}`, ...Object.keys(flags).filter((flag) => flags[flag])].join(' ')
 }
 
-function tally(words: readonly string[]): string {
+export function tally(words: readonly string[]): string {
   return [...new Set(words)]
     .toSorted()
     .map((word) => `${words.filter((other) => other === word).length} ${word}`)

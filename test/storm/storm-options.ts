@@ -14,6 +14,10 @@ export interface StormOptions {
   readonly isSabotaged: boolean
   /** The logs stay even without a violation, and so do the agents' data. */
   readonly isKept: boolean
+  /** It is the storm over ssh, which has scenes of its own. */
+  readonly isOverSsh?: boolean
+  /** For the storm over ssh: the built checkout whose program runs. By default this one. */
+  readonly checkout?: string | undefined
 }
 
 /** The argument of the storm's process, as JSON. */

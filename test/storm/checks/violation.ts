@@ -17,8 +17,8 @@ export const CHECKS = [
   'threads',
 ] as const
 
-export interface Violation {
-  readonly check: (typeof CHECKS)[number]
+export interface Violation<Check extends string = (typeof CHECKS)[number]> {
+  readonly check: Check
   /** A destination, a download or a process. The report shows the notes of this subject. */
   readonly subject: string
   readonly what: string

@@ -9,6 +9,8 @@ export interface Entry {
   /** The hash of a file, or the target of a link. */
   readonly data: string
   readonly mode: number
+  readonly uid: number
+  readonly gid: number
   readonly mtimeMs: number
   readonly inode: number
 }
@@ -22,23 +24,25 @@ export function at(top: string, path: string): Buffer {
 }
 
 /** Lists the paths and their kinds, which is cheaper than a snapshot. It is empty if the top is missing. */
-export function kindsIn(top: string, below: string = '', kinds: Map<string, Kind> = new Map()): Map<string, Kind> {
+export function kindsIn(top: string, closed?: RegExp, below: string = '', kinds: Map<string, Kind> = new Map()): Map<string, Kind> {
   if (!fs.existsSync(top)) return kinds
   const entries = fs.readdirSync(at(top, below), { encoding: 'latin1', withFileTypes: true })
   for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
     kinds.set(below + entry.name, entry.isDirectory() ? 'directory' : entry.isSymbolicLink() ? 'link' : 'file')
-    if (entry.isDirectory()) kindsIn(top, `${below}${entry.name}/`, kinds)
+    if (entry.isDirectory() && closed?.test(entry.name) !== true) kindsIn(top, closed, `${below}${entry.name}/`, kinds)
   }
   return kinds
 }
 
-export function snapshotOf(top: string): Snapshot {
+/** A directory whose name matches `closed` is listed without its entries. */
+export function snapshotOf(top: string, closed?: RegExp): Snapshot {
   const entries = new Map<string, Entry>()
-  for (const [path, kind] of kindsIn(top)) {
+  for (const [path, kind] of kindsIn(top, closed)) {
     const full = at(top, path)
-    const { mode, mtimeMs, ino } = fs.lstatSync(full)
-    const data = kind === 'file' ? sha256(fs.readFileSync(full)) : kind === 'link' ? fs.readlinkSync(full, 'latin1') : ''
-    entries.set(path, { kind, data, mode: mode & 0o7777, mtimeMs, inode: ino })
+    const found = fs.lstatSync(full)
+    const { mode, uid, gid, mtimeMs, ino } = found
+    const data = found.isFile() ? sha256(fs.readFileSync(full)) : kind === 'link' ? fs.readlinkSync(full, 'latin1') : ''
+    entries.set(path, { kind, data, mode: mode & 0o7777, uid, gid, mtimeMs, inode: ino })
   }
   return entries
 }

@@ -9,7 +9,6 @@ import { execFileSync, spawn } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import type { TestContext } from 'node:test'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { eventsOf, until, watchCli, type CliResult, type RunningCli } from '../../testing/cluster.ts'
 import { needs } from '../../testing/shell.ts'
@@ -40,6 +39,13 @@ export interface SshHostOptions {
 export interface SshHostsOptions extends Omit<LanOptions, 'hosts'> {
   /** web1, web2 and so on. */
   readonly hosts: readonly SshHostOptions[]
+  /** The built checkout whose `polycast` is installed. Default: this one. */
+  readonly checkout?: string | undefined
+}
+
+/** A test, or another owner that calls these functions at its end. */
+export interface Owner {
+  after(cleanUp: () => void): void
 }
 
 /** The checkout, Node and the test's folder may lie below a folder that gets covered. So they are first mounted in the new /run. */
@@ -101,7 +107,7 @@ export class SshHosts {
   }
 
   /** The hosts and their processes end with the test. The file hosts.txt in `directory` lists all but the operator's. */
-  static async up(t: TestContext, { hosts, ...options }: SshHostsOptions): Promise<SshHosts> {
+  static async up(t: Owner, { hosts, checkout = CHECKOUT, ...options }: SshHostsOptions): Promise<SshHosts> {
     const lan = Lan.up({ ...options, hosts: hosts.length + 1 })
     const folder = mkdtempSync(path.join(tmpdir(), 'polycast-ssh-'))
     t.after(() => {
@@ -112,7 +118,7 @@ export class SshHosts {
     mkdirSync(made.directory)
     writeFileSync(path.join(made.directory, 'hosts.txt'), hosts.map((_, index) => `web${index + 1}\n`).join(''))
     writeKeys(path.join(folder, 'keys'), lan, hosts)
-    await Promise.all([{ installed: 'polycast' } as const, ...hosts].map((host, k) => made.#boot(folder, k, host)))
+    await Promise.all([{ installed: 'polycast' } as const, ...hosts].map((host, k) => made.#boot(folder, checkout, k, host)))
     return made
   }
 
@@ -157,7 +163,12 @@ export class SshHosts {
     return all.filter(({ pid, command }) => pid !== this.#servers[host]!.pid && command !== '')
   }
 
-  async #boot(folder: string, k: number, { installed, hasSudo, sshdOptions = [], before }: SshHostOptions): Promise<void> {
+  async #boot(
+    folder: string,
+    checkout: string,
+    k: number,
+    { installed, hasSudo, sshdOptions = [], before }: SshHostOptions,
+  ): Promise<void> {
     const env = {
       ...ENVIRONMENT,
       folder,
@@ -165,7 +176,7 @@ export class SshHosts {
       before,
       k: String(k),
       host: k === 0 ? 'operator' : `web${k}`,
-      checkout: CHECKOUT,
+      checkout,
       node: process.execPath,
       sudoers: hasSudo === true ? 'deploy ALL=(ALL:ALL) NOPASSWD: ALL' : '',
       sshd_config: [...sshdOptions, ...SSHD_CONFIG].join('\n'),
