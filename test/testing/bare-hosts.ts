@@ -18,6 +18,12 @@ export interface BareHost {
   readonly isBusyBox?: boolean
 }
 
+/** A host with all tools of the direct way. It tells its real user, so commands need `--ssh-cache` to keep out of /var/tmp. */
+export const DIRECT_HOST: Required<Pick<BareHost, 'tools' | 'fakes'>> = {
+  tools: 'chown chgrp touch readlink sync grep sed tail tr tar gzip stat sha256sum'.split(' '),
+  fakes: { id: `exec ${toolPath('id')} "$@"` },
+}
+
 export function toolPath(name: string): string | undefined {
   return name === 'node' ? process.execPath : [`/usr/bin/${name}`, `/bin/${name}`].find((file) => existsSync(file))
 }
