@@ -1,10 +1,11 @@
 /**
  * Random sequences of deliveries and of edits on the host. One destination gets them from the code of an agent, one directly, and one by
- * both ways in turn. All three must have the same trees, rights and counts after each step.
+ * both ways in turn. All three must have the same trees, rights and counts after each step. Every third sequence delivers a single file.
+ * test/features/ssh-one-meaning.test.ts compares whole commands: several sources, dry runs, hooks and events.
  */
 import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { wordedFailure } from '../../../agent/base/output-failure.ts'
 import { openTree } from '../../../agent/transfer/data-plane/publishing/tree-source.ts'
@@ -44,7 +45,8 @@ for (const tools of ['gnu', 'busybox', 'bsd', 'least'] as const)
 async function playSequence(t: TestContext, tools: Tools, seed: number, counts: { direct: number; relayed: number }): Promise<void> {
   const [host, random] = [new LocalHost(t, tools), new Random(`${tools} ${seed}`)]
   const source = join(host.sources, 'app')
-  fs.mkdirSync(source)
+  const isFile = seed % 3 === 1
+  if (!isFile) fs.mkdirSync(source)
   fs.mkdirSync(host.records, { recursive: true, mode: 0o700 })
   const ways: Way[] = tools === 'least' ? ['agent', 'direct'] : ['agent', 'direct', 'both']
   // A link may lead out of a destination, so each has a parent of its own.
@@ -52,15 +54,11 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
   // Without `stat`, no time is known.
   const hasTimes = tools !== 'least' && random.below(3) === 0
   for (let step = 0; step < STEPS; step++) {
-    for (let left = step === 0 ? 20 : random.below(6); left > 0; left--) edit([source], random, tools)
-    for (let left = step === 0 ? 0 : random.below(3); left > 0; left--)
-      edit(
-        ways.map((way) => host.at(way, 'app')),
-        random,
-        tools,
-      )
-    const placing = placingOf(random, hasTimes)
-    const exclude = random.below(5) === 0 ? ['*.log'] : []
+    const dests = ways.map((way) => host.at(way, 'app'))
+    if (isFile) editFile(source, dests, random, tools)
+    else editTree(source, step === 0 ? [] : dests, random, tools)
+    const placing = placingOf(random, hasTimes, isFile)
+    const exclude = random.below(5) === 0 && !isFile ? ['*.log'] : []
     const isDirectInTurn = random.below(2) === 0
     const results: unknown[] = []
     for (const way of ways) {
@@ -92,22 +90,18 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
   }
 }
 
-function placingOf(random: Random, hasTimes: boolean): Placing {
+function placingOf(random: Random, hasTimes: boolean, isFile: boolean): Placing {
   return {
     ...(hasTimes && { times: true }),
-    ...(random.below(4) === 0 && { delete: true }),
+    ...(random.below(4) === 0 && !isFile && { delete: true }),
     ...(random.below(8) === 0 && { mode: '0640' }),
-    ...(random.below(8) === 0 && { maxDelete: '1' }),
+    ...(random.below(8) === 0 && !isFile && { maxDelete: '1' }),
     ...(random.below(8) === 0 && process.getuid!() === 0 && { owner: '4711', group: '4712' }),
   }
 }
 
 async function writeAsAgent(host: LocalHost, dest: string, placing: Placing, rules: string[]): Promise<unknown> {
   const source = join(host.sources, 'app')
-  const { signal } = new AbortController()
-  const { tree, fileBytes } = await openTree(source, { hasTimes: placing.times === true, choice: { rules }, signal })
-  const parts = [tree]
-  for await (const part of fileBytes) parts.push(part)
   const { mode, mtimeMs } = fs.statSync(source)
   const attributes = { mode: mode & 0o777, modifiedAtMs: mtimeMs }
   const options = { overwrite: true, roots: ['/'], attributes, placing: { ...placing, ...(rules.length > 0 && { spare: rules }) } }
@@ -119,17 +113,39 @@ async function writeAsAgent(host: LocalHost, dest: string, placing: Placing, rul
     tell: () => undefined,
     records: new DeliveredRecords(host.records),
   }
-  const writing = writeOutput(new SampleSource(Buffer.concat(parts), tree.length), host.at(dest), options, agent)
+  const writing = writeOutput(await contentOf(source, placing, rules), host.at(dest), options, agent)
   return (await writing.catch((error: unknown) => Promise.reject(wordedFailure(error, host.at(dest))))).files
 }
 
-/** Makes the same random change below each root that exists. */
-function edit(roots: readonly string[], random: Random, tools: Tools): void {
+async function contentOf(source: string, placing: Placing, rules: string[]): Promise<SampleSource> {
+  if (fs.statSync(source).isFile()) return new SampleSource(fs.readFileSync(source))
+  const { signal } = new AbortController()
+  const { tree, fileBytes } = await openTree(source, { hasTimes: placing.times === true, choice: { rules }, signal })
+  const parts = [tree]
+  for await (const part of fileBytes) parts.push(part)
+  return new SampleSource(Buffer.concat(parts), tree.length)
+}
+
+/** Before the first delivery there are no `dests`, and the source gets many entries. */
+function editTree(source: string, dests: readonly string[], random: Random, tools: Tools): void {
+  for (let left = dests.length === 0 ? 20 : random.below(6); left > 0; left--) edit([source], random, tools)
+  for (let left = dests.length === 0 ? 0 : random.below(3); left > 0; left--) edit(dests, random, tools)
+}
+
+/** The source stays a file, while the host may put anything in its place. */
+function editFile(source: string, dests: readonly string[], random: Random, tools: Tools): void {
+  while (fs.lstatSync(source, { throwIfNoEntry: false })?.isFile() !== true || random.below(2) === 0)
+    edit([dirname(source)], random, tools, 'app')
+  if (random.below(2) === 0) edit(dests.map(dirname), random, tools, 'app')
+}
+
+/** Makes the same random change below each root that exists, at `fixedPath` or anywhere. */
+function edit(roots: readonly string[], random: Random, tools: Tools, fixedPath?: string): void {
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)]!
   if (!fs.existsSync(roots[0]!)) return
   const present = Object.entries(treeAt(roots[0]!, false))
   const directory = pick(present.filter(([, what]) => what.startsWith('directory')))[0]
-  const path = random.below(3) === 0 && present.length > 1 ? pick(present.slice(1))[0] : join(directory, pick(NAMES))
+  const path = fixedPath ?? (random.below(3) === 0 && present.length > 1 ? pick(present.slice(1))[0] : join(directory, pick(NAMES)))
   const [action, text, target] = [random.below(10), pick(TEXTS), pick(['a', '../b', 'no\nwhere\n'])]
   const [fileMode, directoryMode] = [pick(FILE_MODES), pick(DIRECTORY_MODES)]
   // BusyBox sets whole seconds.
