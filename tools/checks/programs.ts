@@ -28,7 +28,18 @@ const SERVERS = { serf: 'serf', etcd: 'etcd-server', promtool: 'prometheus', ngi
 const SSHD = { '/usr/sbin/sshd': 'openssh-server' }
 const AVAHI = { 'avahi-daemon': 'avahi-daemon', 'avahi-browse': 'avahi-utils', 'dbus-daemon': 'dbus-daemon' }
 
-export const STORM_PROGRAMS: Programs = { debian: { ...NAMESPACES, nft: 'nftables', rsync: 'rsync' }, services: {}, conda: {} }
+export const STORM_PROGRAMS: Programs = {
+  debian: { ...NAMESPACES, nft: 'nftables', rsync: 'rsync', sudo: 'sudo' },
+  services: SSHD,
+  conda: {},
+}
+
+/** One test has hosts with these tools, and checks the scripts that they are sent. */
+export const FEATURES_PROGRAMS: Programs = {
+  debian: { shellcheck: 'shellcheck', busybox: 'busybox-static', curl: 'curl', wget: 'wget' },
+  services: {},
+  conda: {},
+}
 
 export const INTEROP_PROGRAMS: Programs = {
   debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS, xfs_io: 'xfsprogs', btrfs: 'btrfs-progs' },

@@ -2,7 +2,15 @@
 import { checkAllScenarios, checkDocs, checkKernels, checkSampleScenarios } from './built.ts'
 import { runOnNewerNodes } from './newer-node.ts'
 import type { Context, Part, PartResult, Stage } from './part.ts'
-import { INSTALL_PROGRAMS, INTEROP_PROGRAMS, KUBERNETES_PROGRAMS, PACKAGES_PROGRAMS, STORM_PROGRAMS, TESTBED_PROGRAMS } from './programs.ts'
+import {
+  FEATURES_PROGRAMS,
+  INSTALL_PROGRAMS,
+  INTEROP_PROGRAMS,
+  KUBERNETES_PROGRAMS,
+  PACKAGES_PROGRAMS,
+  STORM_PROGRAMS,
+  TESTBED_PROGRAMS,
+} from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkLintWithTypes, checkTypes, checkUnused } from './static.ts'
 import { findPureTests, findTestFiles, runEach, runPure, runWhole, SLOW_SUFFIX } from './test-files.ts'
 import { runTestbedShared, runTestbedTimed } from './testbed.ts'
@@ -17,7 +25,8 @@ const SMOKE_LIMIT = { cpuSecs: 45, advice: 'Make it cheaper, or move some of its
 const CI_LIMIT = { cpuSecs: 180, advice: 'Make it cheaper, split it, or move the cases that only vary others to the release tier.' }
 
 const STORM_FILE = 'test/storm/storm.test.ts'
-const SABOTAGE_FILE = 'test/storm/sabotage.test.ts'
+const SSH_STORM_FILE = 'test/storm/ssh/ssh-storm.test.ts'
+const SABOTAGE_FILES = ['test/storm/sabotage.test.ts', 'test/storm/ssh/ssh-sabotage.test.ts']
 
 const TYPES: Part = { name: 'types', title: 'types', stage: 'quick', run: checkTypes }
 
@@ -54,11 +63,12 @@ const STORM: Tier = {
   name: 'storm',
   parts: [
     stormPart('one-storm', 'random orders and faults', 'storm', (file) => file === STORM_FILE),
+    stormPart('ssh-storm', 'random operators, faults and planted links over ssh', 'shared', (file) => file === SSH_STORM_FILE),
     stormPart(
       'storm-checks',
       "the storm's checks, and the comparison with rsync",
       'shared',
-      (file) => ![STORM_FILE, SABOTAGE_FILE].includes(file),
+      (file) => ![STORM_FILE, SSH_STORM_FILE, ...SABOTAGE_FILES].includes(file),
     ),
   ],
 }
@@ -85,7 +95,7 @@ const RELEASE: Tier = {
       programs: STORM_PROGRAMS,
       run: (context) => runWhole(context, [...findPureTests(context), ...findTestFiles(context, 'test')]),
     },
-    stormPart('sabotage', 'a second storm, in which each check must fire', 'release', (file) => file === SABOTAGE_FILE),
+    stormPart('sabotage', 'further storms, in which each check must fire', 'release', (file) => SABOTAGE_FILES.includes(file)),
     { name: 'newer', title: 'newer versions of Node', stage: 'release', run: runOnNewerNodes },
     {
       name: 'packages',
@@ -102,7 +112,7 @@ export const TIERS: readonly Tier[] = [
   QUICK,
   SLOW,
   STORM,
-  tierOf(folderPart('features', 'each feature, with real agents', 'shared')),
+  tierOf({ ...folderPart('features', 'each feature, with real agents', 'shared'), programs: FEATURES_PROGRAMS }),
   tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'shared')),
   tierOf({ ...folderPart('interop', 'other programs and older versions', 'shared'), programs: INTEROP_PROGRAMS }),
   tierOf({ ...folderPart('install', 'the npm package and the executable', 'shared'), programs: INSTALL_PROGRAMS, needsTypes: true }),
