@@ -15,7 +15,7 @@ import { groupsKnownBy, type OptionWishes } from '../shared/ssh-options.ts'
 import { isAgentForwarded } from '../shared/ssh-process.ts'
 import type { Askpass } from './askpass.ts'
 import { LoginTimeout } from './login-timeout.ts'
-import { PasswordLogin } from './password-login.ts'
+import { EXPIRED, PasswordLogin } from './password-login.ts'
 import type { SharedPassword } from './shared-password.ts'
 import { elevate, type Purpose, type SudoSettings } from './sudo.ts'
 
@@ -132,19 +132,17 @@ export class Logins {
     const wishes = { mayForwardAgent, askpass, ...learned }
     const shell: RemoteShell = new RemoteShell(target, sshCommand, wishes)
     const unlisten = onAbort(signal, () => shell.abort(signal.reason))
-    const late = `answered within ${formatDuration(connectTimeoutMs)}`
+    const late = (): string => `answered within ${formatDuration(connectTimeoutMs)}${shell.lastWords && ` (${shell.lastWords})`}`
+    const giveUp = (reason: string, variant: 'silent' | 'sudo'): void =>
+      shell.abort(fail('ssh-failed', { host, reason, variant: EXPIRED.test(reason) ? 'expired' : variant }))
     try {
       // A login that goes on to sudo is guarded too, since another user's program could take its place there.
       const setUp = sudo === undefined ? guarding('root', cacheFolder) : guarding('anyone', undefined)
-      let guard = await timeout.limit(shell.logIn(setUp), () => {
-        const reason = `no shell has ${late}${shell.lastWords && ` (${shell.lastWords})`}`
-        shell.abort(fail('ssh-failed', { host, reason, variant: 'silent' }))
-      })
+      let guard = await timeout.limit(shell.logIn(setUp), () => giveUp(`no shell has ${late()}`, 'silent'))
       questions?.accept()
       if (sudo !== undefined && guard.code === 0) {
         const entry = { ...this.#settings, setUp: guarding('anyone', cacheFolder), untimed: timeout.untimed }
-        const giveUp = (): void => shell.abort(fail('ssh-failed', { host, reason: `it has not ${late}`, variant: 'sudo' }))
-        guard = await timeout.limit(elevate(shell, sudo, entry), giveUp)
+        guard = await timeout.limit(elevate(shell, sudo, entry), () => giveUp(`it has not ${late()}`, 'sudo'))
       }
       if (guard.code !== 0) shell.abort(this.#distrust(host, guard))
       shell.ended.throwIfAborted()

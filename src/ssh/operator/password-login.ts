@@ -1,5 +1,6 @@
 /** The questions of one login that may need the password. Each ssh gets the password once, and only at a prompt that asks for one. */
 import { asPolycastError, fail, isPolycastError } from '../../agent/base/errors.ts'
+import { lastWords } from '../shared/login-failure.ts'
 import type { RemoteShell } from '../shared/remote-shell.ts'
 import type { PasswordTry, SharedPassword } from './shared-password.ts'
 
@@ -24,7 +25,7 @@ export class PasswordLogin {
   /** Ends the login where an empty answer would count as one more wrong password. Never rejects. */
   async answer(shell: RemoteShell, pid: string, prompt: string): Promise<string> {
     // ssh puts the user and the host before a prompt of the server.
-    const question = prompt.replace(/^\(\S+@\S+\) |^\S+@\S+'s /, '')
+    const question = lastWords(prompt.replace(/^\(\S+@\S+\) |^\S+@\S+'s /m, ''))
     const first = this.#answered.get(pid)
     try {
       if (first === undefined && PASSWORD.test(question)) {

@@ -37,7 +37,7 @@ const MAX_LOGGED_CHARACTERS = 500
 export async function elevate(shell: RemoteShell, { user, password, dest }: SudoSettings, entry: Entry): Promise<ScriptResult> {
   const { name: host } = shell.target
   let given: PasswordTry | undefined
-  // sudo shows its own prompt in place of each of PAM's. Only a wrong password makes it complain before that.
+  // sudo shows its own prompt for a second factor too. After a wrong password it complains first.
   const answer = async (words: string): Promise<string> => {
     if (given !== undefined && EXPIRED.test(words)) throw fail('ssh-failed', { host, reason: `sudo says "${words}"`, variant: 'expired' })
     if (given !== undefined && words === '')
