@@ -114,6 +114,7 @@ async function openDeliveries(
     program: context.program,
     pausedWays: temporary === undefined ? () => pausedWaysAt(context.config, Date.now()) : undefined,
     isLogin: temporary?.host !== undefined,
+    writerName: temporary?.writerName,
     earlierReleases: temporary?.earlierReleases,
     s3: s3Settings(config),
     updates: { versions: dataPlane.versions, mode: () => context.config.differences },

@@ -134,7 +134,7 @@ export class DeliveredRecords {
   /** Undefined if there is no record. The result stays readable when the record is replaced, and the caller closes it. */
   async open(dest: string): Promise<OpenRecord | undefined> {
     const unwritten = this.#unwritten.get(dest)
-    const bytes = unwritten === undefined ? await openBytes(join(this.#directory, nameOf(dest))) : inMemory(unwritten)
+    const bytes = unwritten === undefined ? await openBytes(join(this.#directory, recordNameOf(dest))) : inMemory(unwritten)
     return bytes && openRecord(bytes, dest)
   }
 
@@ -165,7 +165,7 @@ export class DeliveredRecords {
       throw error
     })
     const sizes = await this.#sizes
-    const name = nameOf(dest)
+    const name = recordNameOf(dest)
     await fs.promises.mkdir(this.#directory, { recursive: true, mode: 0o700 })
     let bytes = 0
     const fill = async (handle: fs.promises.FileHandle): Promise<void> => {
@@ -349,7 +349,8 @@ async function copyLines(lines: Lines, write: (piece: Uint8Array) => Promise<voi
   return count
 }
 
-function nameOf(dest: string): string {
+/** The name of the file with the record of a real path. */
+export function recordNameOf(dest: string): string {
   return createHash('sha256').update(pathToBytes(dest)).digest('hex').slice(0, 40)
 }
 

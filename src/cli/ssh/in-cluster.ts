@@ -16,7 +16,7 @@ import { follow } from '../send/send.ts'
 import type { CommandSettings } from './ssh-context.ts'
 import { closingNotes } from './ssh-notes.ts'
 
-export type Job = Pick<ClusterSettings, 'file' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent' | 'mayBeginEarly'>
+export type Job = Pick<ClusterSettings, 'file' | 'tree' | 'releaseDest' | 'hooks' | 'undoSteps' | 'mayForwardAgent' | 'mayBeginEarly'>
 
 /**
  * Calls `run` with a temporary cluster of the hosts, and with the time that is left of `--timeout` (0 for no limit).
@@ -77,7 +77,7 @@ export async function followToEnd(
  * Works out the paths of the job. An invalid source or step fails here, before the command logs in to any host.
  * Errors: usage, path-not-found, path-not-readable.
  */
-export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'releaseDest'>> {
+export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'tree' | 'releaseDest'>> {
   const { source, dest: given = '', name = basename(source) } = order
   const [{ rethrow }, { destOf }, { stepsOf }] = await Promise.all([
     import('../../agent/base/errno.ts'),
@@ -87,6 +87,10 @@ export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 're
   stepsOf(order)
   const found = isAbsolute(source) ? await stat(nativePath(source)).catch(rethrow('read-path', source)) : undefined
   const dest = destOf({ dest: given, name })
-  const isFileWritten = found?.isFile() === true && order.dryRun !== true && order.asImage === undefined
-  return { releaseDest: order.release === true ? dest : undefined, file: isFileWritten ? { dest, bytes: found.size } : undefined }
+  const isDeleting = order.placing?.delete === true || order.placing?.replace === true
+  return {
+    releaseDest: order.release === true ? dest : undefined,
+    file: found?.isFile() === true && order.dryRun !== true && order.asImage === undefined ? { dest, bytes: found.size } : undefined,
+    tree: found?.isDirectory() === true && order.release !== true && order.asImage === undefined ? { dest, isDeleting } : undefined,
+  }
 }

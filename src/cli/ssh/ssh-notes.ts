@@ -12,7 +12,7 @@ export const SSH_ADVICE: Readonly<Record<string, string>> = {
   'delivery-paused':
     'The other hosts have not switched. Fix the cause and run the command again; --max-failed allows failures, except on the host of --once. polycast undo DEST --ssh … rolls a release back.',
   'delivery-partial': 'Fix the causes and run the command again: hosts are not sent the files that they have.',
-  'delivery-timeout': 'Give a longer --timeout. Only a relayed delivery resumes where it has stopped.',
+  'delivery-timeout': 'Run the command again, perhaps with more time: it goes on where it has stopped.',
   'hook-unknown':
     "This login does not have the release's command, as after a rebuild or a colleague's release. Give it to the undo with --then or --before.",
   'release-history-unreadable':

@@ -23,6 +23,11 @@ const MAX_NAME_BYTES = 64
 /** The beats of a holder that gives way begin with `early`. */
 const HOLDER = /^(?<id>[0-9a-f]{16})\.(?<early>early)?\d+\.(?<name>[\w-]*)$/
 
+/** Completes the sentence "It waits for …". */
+export function sharingWriter(holder: string): string {
+  return `${holder}, which shares the destination and is writing to it`
+}
+
 export function holderEntry({ id, name, shownName = name }: LockOwner, beat: string): string {
   return `${id}.${beat}.${Buffer.from(shownName).subarray(0, MAX_NAME_BYTES).toString('base64url')}`
 }

@@ -7,18 +7,21 @@ import { awakeClock } from '../../agent/base/time/clock.ts'
 import { pause } from '../../agent/base/waiting.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { HostContext } from '../shared/host-context.ts'
+import { openLists, type ListWishes } from './host-lists.ts'
 import { closePort, type SitePlace } from './peer-port.ts'
 import { openOwnEntrance } from '../shared/own-entrance.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from '../shared/release-log.ts'
 import { hookScript } from '../shared/safe-programs.ts'
-import { claimState, type StateWishes } from '../shared/state-folder.ts'
+import { claimState } from '../shared/state-folder.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../shared/switch-time.ts'
 import { startTemporaryAgent } from '../shared/temporary-agent.ts'
 
 const LOOPBACK = '127.0.0.1'
 const SETTLE_POLL_MS = 50
 
-export interface AgentWishes extends StateWishes {
+export interface AgentWishes extends ListWishes {
+  /** The name that other writers are told while they wait for this host's agent. */
+  readonly writerName: string
   /** The destination of a release or an undo. */
   readonly releaseDest: string | undefined
   readonly hooks: ReleaseLog['hooks']
@@ -49,17 +52,19 @@ const writes = new Queues()
 export async function prepareAgent(host: HostContext, wishes: AgentWishes): Promise<KnownReleases> {
   const state = await claimState(wishes)
   host.atEnd(() => state.release(isUnfinished))
+  const lists = await openLists(state.dataDirectory, wishes)
+  host.atEnd(() => lists.close())
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
   prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
   // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
   // time it can, so the host writes the entries again when its process ends.
   host.atEnd(() => keepReleases(host, releases))
-  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [] }
+  return { releases: log?.entries ?? [], warnings: [...(log?.warnings ?? []), ...lists.warnings] }
 }
 
 /** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, file, hooks, hookTimeoutMs } = prepared
+  const { name, dataDirectory, file, hooks, hookTimeoutMs, writerName } = prepared
   const clockOffsetMs = now - Date.now()
   const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
   const agent = await startTemporaryAgent({
@@ -70,7 +75,7 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       hook: Object.entries(hooks).map(([hook, command]) => `${hook}=${hookScript(command)}`),
       'hook-timeout': `${hookTimeoutMs}ms`,
     },
-    temporary: { material, host: { entrance, site, clockOffsetMs } },
+    temporary: { material, host: { entrance, site, clockOffsetMs }, writerName },
     fileBytes: file?.bytes,
     version: host.version,
     onFatal: host.crash,

@@ -93,7 +93,8 @@ export function removeState(base: string): Promise<void> {
   return removeIdleSlots(join(base, FOLDER))
 }
 
-function placesOf(cacheFolder: string | undefined): string[] {
+/** The folders that may hold this user's state, the best first. */
+export function placesOf(cacheFolder: string | undefined): string[] {
   const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
   return bases.map((base) => resolve(base, FOLDER))
 }

@@ -82,6 +82,8 @@ export interface DeliveriesOptions {
   decisions?: Decisions | undefined
   /** The node serves a login over ssh, which may share a destination with the other logins of its group. */
   isLogin?: boolean | undefined
+  /** See `LockOwner.shownName`. */
+  writerName?: string | undefined
   /** Releases that were ordered before this cluster began. */
   earlierReleases?: (() => History) | undefined
 }
@@ -155,6 +157,7 @@ export class Deliveries {
       dataDirectory,
       guard: options.guard,
       isLogin: options.isLogin,
+      writerName: options.writerName,
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
       callTimeoutMs,
     })

@@ -15,6 +15,7 @@ import { operatorName } from '../../shared/host-list.ts'
 import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
 import { openHosts, type HostSettings, type OpenedHost } from '../open-hosts.ts'
 import { patienceAfter } from '../logins.ts'
+import { writerName } from '../writer-name.ts'
 import { AbsentHosts } from './absent-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
 import type { AgentWishes } from '../../host/host-agent.ts'
@@ -31,7 +32,7 @@ const NOTE_AFTER_MS = 2000
 /** A host that joins late gets its own copy from this machine. So the cluster begins early only if at most this many are missing. */
 const MAX_LATE_HOSTS = 7
 
-export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
+export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' | 'tree' | 'releaseDest' | 'hooks' | 'hookTimeoutMs'> {
   /** The names of the hooks that an undo runs in place of those in the history. */
   readonly undoSteps?: Pick<Steps, 'hook' | 'before' | 'showsOutput'>
   /** The cluster may begin without a few hosts whose logins take long. */
@@ -177,8 +178,8 @@ export class TemporaryCluster {
   }
 
   async #prepare(session: HostSession): Promise<ReadyHost> {
-    const { targets, relayPort, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs } = this.#settings
-    const wishes = { name: session.name, cacheFolder, isCleaning, file, releaseDest, hooks, hookTimeoutMs }
+    const { targets, relayPort, cacheFolder, isCleaning, file, tree, releaseDest, hooks, hookTimeoutMs } = this.#settings
+    const wishes = { name: session.name, writerName: writerName(), cacheFolder, isCleaning, file, tree, releaseDest, hooks, hookTimeoutMs }
     const opening = targets.length > 1 ? session.call('port.open', { port: relayPort }) : undefined
     const calls = Promise.all([opening, session.call('agent.prepare', wishes)])
     const [place, { releases, warnings }] = await step(session, calls)

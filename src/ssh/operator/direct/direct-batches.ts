@@ -25,6 +25,8 @@ interface Group {
   readonly files: Step[]
   /** With the headers of a tar. */
   length: number
+  /** The bytes of its only file that the host has. */
+  from: number
 }
 
 const KIB = 1024
@@ -47,17 +49,17 @@ export class Batches {
   readonly #source: DirectSource
   /** The groups that are not whole yet, the next one last. */
   readonly #groups: Group[] = []
-  /** The bytes of the next file that were sent. */
-  #from = 0
 
   constructor(shell: HostShell, stage: DirectStage, source: DirectSource) {
     this.#shell = shell
     this.#stage = stage
     this.#source = source
     const maxLength = shell.tools.has('tar') ? GROUP_BYTES : 0
-    for (const file of stage.files) {
-      const [last, length] = [this.#groups.at(-1), BLOCK_BYTES + file.entry.bytes]
-      if (last === undefined || last.length + length > maxLength) this.#groups.push({ files: [], length: 0 })
+    for (const { file, from } of stage.lacking) {
+      const last = this.#groups.at(-1)
+      // A tar cannot append to a file.
+      const length = from > 0 ? Infinity : BLOCK_BYTES + file.entry.bytes
+      if (last === undefined || last.length + length > maxLength) this.#groups.push({ files: [], length: 0, from })
       this.#groups.at(-1)!.files.push(file)
       this.#groups.at(-1)!.length += length
     }
@@ -70,10 +72,10 @@ export class Batches {
 
   /** Judges by a sample of the next file. A tar of small files compresses well by its headers alone. */
   async isCompressible(): Promise<boolean> {
-    const { files, length } = this.#groups.at(-1)!
+    const { files, length, from } = this.#groups.at(-1)!
     const [file] = files as [Step]
     if (file.entry.bytes < SAMPLE_BYTES) return files.length > 1 || length > 4 * KIB
-    const sample = Buffer.concat(await gathered(this.#source.read(file, this.#from, Math.min(file.entry.bytes, this.#from + SAMPLE_BYTES))))
+    const sample = Buffer.concat(await gathered(this.#source.read(file, from, Math.min(file.entry.bytes, from + SAMPLE_BYTES))))
     return gzipSync(sample, { level: 1 }).length < MAX_USEFUL_RATIO * sample.length
   }
 
@@ -81,7 +83,7 @@ export class Batches {
   next(wanted: number, isCompressed: boolean): Promise<Batch> {
     const heldBytes = Math.min(wanted, MAX_HELD_BYTES)
     let [count, length] = [0, 0]
-    if (this.#from === 0 && this.#shell.tools.has('tar'))
+    if (this.#groups.at(-1)!.from === 0 && this.#shell.tools.has('tar'))
       while ((length += this.#groups.at(-1 - count)?.length ?? Infinity) <= Math.max(heldBytes, GROUP_BYTES)) count++
     if (count > 1 || this.#groups.at(-1)!.files.length > 1) return this.#tar(this.#groups.splice(-count).toReversed(), isCompressed)
     return this.#range(isCompressed ? heldBytes : wanted, isCompressed)
@@ -114,11 +116,13 @@ export class Batches {
 
   /** A file has a temporary name until it is whole, so a job that searches the disk for `*.csv` does not find a part of it. */
   async #range(wanted: number, isCompressed: boolean): Promise<Batch> {
-    const [file] = this.#groups.at(-1)!.files as [Step]
-    const [from, path] = [this.#from, this.#stage.wordOf(file)]
+    const group = this.#groups.at(-1)!
+    const [file] = group.files as [Step]
+    const { from } = group
+    const path = this.#stage.wordOf(file)
     const to = Math.min(file.entry.bytes, from + wanted)
     const isWhole = to === file.entry.bytes
-    this.#from = isWhole ? 0 : to
+    group.from = to
     if (isWhole) this.#groups.pop()
     const plain = this.#source.read(file, from, to)
     const members = isCompressed ? await Promise.all(partsOf(Buffer.concat(await gathered(plain))).map(compress)) : undefined

@@ -2,13 +2,14 @@
  * Carries out a plan on its host, once the new entries are staged: it renames them into place, removes old ones, and looks at the result.
  * That is one script, which goes on if the connection is lost. As in outputs/phases/commit.ts, the record first names both versions.
  *
- * The direct way takes no lock. If another writer has replaced an entry meanwhile, the last look shows that, and the caller plans again.
+ * Other programs than Polycast heed no lock. If one has replaced an entry meanwhile, the last look shows that, and the caller plans again.
  */
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
 import { isReliable, isSame, type Look } from '../../../outputs/disk/look.ts'
 import { NOT_TO_THEM, notWritable, OutputFailure } from '../../../outputs/failures.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
+import { OVERTAKEN } from '../../../outputs/locks/lock-holders.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../../../outputs/path-tally.ts'
 import { isGiven, isTime, needsChange } from '../../../outputs/phases/adjusting.ts'
 import { countSteps } from '../../../outputs/phases/step-counts.ts'
@@ -17,9 +18,10 @@ import { recordedOf, type DirectPlan } from './direct-plan.ts'
 import type { Removal } from './direct-removals.ts'
 import type { FileDigest, SourceIds } from './direct-source.ts'
 import type { DirectStage } from './direct-stage.ts'
+import type { HostLock } from './host-lock.ts'
 import { looksOf } from './host-looks.ts'
-import { writingRecord } from './host-record.ts'
-import { onAll, type HostShell } from './host-shell.ts'
+import { announcingRecord, writingRecord } from './host-record.ts'
+import { msOf, onAll, type HostShell } from './host-shell.ts'
 import { givingModes, givingOwners, givingTimes } from './rights-scripts.ts'
 import { failureIn } from './shell-errors.ts'
 
@@ -37,12 +39,14 @@ export interface Committed {
   readonly files: PlacedFiles
   /** The script that writes the final record; empty if the old one still holds. */
   readonly recording: string
+  /** The script that gives the destination its time again, once the lock in it is gone. */
+  readonly retiming: string
   /** The first entry that another program has replaced or removed meanwhile. */
   readonly disturbed: string | undefined
 }
 
-/** A rename fails with these words if another writer was quicker. */
-const OVERTAKEN = /not empty|File exists|No such file/i
+/** A rename fails with these words if another program was quicker. */
+const NAME_IS_TAKEN = /not empty|File exists|No such file/i
 const MAX_SYNCED_DIRECTORIES = 32
 
 export function hasChanges({ terms, steps, removals }: DirectPlan): boolean {
@@ -80,23 +84,26 @@ export class DirectCommit {
   }
 
   /** Rejects with an `OutputFailure`. Errors: ssh-lost. */
-  async run(shell: HostShell): Promise<Committed> {
+  async run(shell: HostShell, lock: HostLock): Promise<Committed> {
     const step = 'the renaming of the files'
     const { steps, files, destination } = this.#plan
     const isOneStep = this.#stage.made.length + this.#removals.length + this.#adjusted.length === 1
     const begun = isOneStep ? '' : writingRecord(destination.record, this.#record(this.#staged, undefined), true)
     const homes = this.#homes()
-    // A rename changes the time of its directory. So the files of other directories need a look only if that time has changed.
+    // A rename changes the time of its directory, as the lock does. The files of other directories need a look only if theirs has changed.
     const isWatched = (one: Step): boolean =>
       one.entry.kind === 'directory' ||
       one.action !== 'keep' ||
       homes.has(one.home) ||
+      one.home === files.name ||
       needsChange(this.#plan.terms, one) ||
       !isReliable(one.found!, 0)
     const watched = steps.filter(isWatched)
     const looking = onAll('look', [...watched.map(this.#wordOf), ...this.#removals.map(({ path }) => files.wordOf(path))])
-    const script = `trap '' HUP PIPE; slot=${shellWord(this.#stage.slot)}\n${begun}${this.#placing()}${this.#settling(homes)}${looking}`
-    const answer = await shell.ask(step, script, { paths: watched.length + this.#removals.length })
+    const work = { paths: watched.length + this.#removals.length }
+    const script = `trap '' HUP PIPE\n${lock.confirming(msOf(work))}${begun}${this.#placing()}${this.#settling(homes)}${looking}`
+    const answer = await shell.ask(step, script, work)
+    if (answer.one('overtaken') === 'yes') throw notWritable(destination.path, OVERTAKEN)
     const looks = looksOf(shell, step, answer)
     if (answer.code === 0) {
       const hasChanged = (home: string): boolean => looks.get(`./${home}`)?.mtimeNs !== files.at(home.slice(files.name.length + 1))!.mtimeNs
@@ -107,7 +114,7 @@ export class DirectCommit {
           : looksOf(shell, step, await shell.ask(step, onAll('look', further.map(this.#wordOf)), { paths: further.length }))
       return this.#result(new Map([...looks, ...more]), [...watched, ...further])
     }
-    if (OVERTAKEN.test(answer.words)) return { ...this.#result(looks, watched), disturbed: destination.path }
+    if (NAME_IS_TAKEN.test(answer.words)) return { ...this.#result(looks, watched), disturbed: destination.path }
     const failure = failureIn(answer, destination.path)
     throw isOneStep ? failure : OutputFailure.refused({ code: 'dest-unfinished', params: { path: destination.path } }, failure)
   }
@@ -205,9 +212,12 @@ export class DirectCommit {
     const counts = countSteps(terms, steps)
     const written = steps.filter(({ entry }) => entry.kind !== 'directory').length - counts.unchanged
     const isSettled = before?.isBegun === false && dropped.size === 0 && !hasChanges(this.#plan) && steps.every(({ isKnown }) => isKnown)
+    const isTree = steps[0]!.entry.kind === 'directory'
+    const announcing = isTree ? announcingRecord(destination.record, destination.user.uid) : ''
     return {
       files: { ...counts, written, removed: gone.length - stuck.length, ...(left.count > 0 && { left: left.list() }) },
-      recording: isSettled ? '' : writingRecord(destination.record, this.#record(looks, stuck), steps.length > 1),
+      recording: isSettled ? '' : writingRecord(destination.record, this.#record(looks, stuck), steps.length > 1) + announcing,
+      retiming: givingTimes(isTree && this.#lacksTime(steps[0]!, undefined) ? [steps[0]!] : [], this.#wordOf),
       disturbed: disturbed && files.shown(disturbed.entry.path),
     }
   }

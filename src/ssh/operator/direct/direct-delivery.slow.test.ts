@@ -213,7 +213,7 @@ test('hosts that share a destination all get their receipt', GNU, async (t) => {
 
 test('a host whose tool hangs, or prints nonsense, fails with that cause', GNU, async (t) => {
   const [host, clock] = [await updating(t), new ManualClock()]
-  host.fake('mkdir', `: >~/hangs; exec sleep 600`)
+  host.fake('mkdir', `case $* in *'-m 700 ./'*) : >~/hangs; exec sleep 600 ;; esac; real "$@"`)
   const sending = host.send('app', 'app', { order: { clock } })
   await until(() => fs.existsSync(host.at('hangs')))
   clock.advance(120_000)
@@ -306,6 +306,25 @@ test('a host that cannot save the list of delivered files gets them with a warni
   const { status, files } = await host.send('app', 'app')
   assert.deepEqual([status, namesAt(host)], ['done', ['index', 'lib', 'lib/large']])
   assert.match(files!.warnings!.join(), /list of delivered files could not be saved/)
+})
+
+test('a folder that the login may not write is named, and not the destination', AS_ROOT, async (t) => {
+  const host = await updating(t, 'gnu', NOBODY)
+  fs.chownSync(host.at('app/lib'), 0, 0)
+  put(host.sources, { 'app/lib/old': 'old' })
+  await assert.rejects(host.send('app', 'app'), { code: 'dest-not-writable', message: /app\/lib\/large/ })
+  assert.match((await host.send('app', 'app', { order: { isDryRun: true } })).error!.message, /app\/lib\/large/)
+})
+
+test("after another user's delivery, the next one says that there is another list, and the one after it does not", AS_ROOT, async (t) => {
+  const [login, root] = [await updating(t, 'gnu', NOBODY), new LocalHost(t)]
+  const order = { cacheFolder: login.at('cache') }
+  put(root.sources, { 'app/index': 'one', 'app/of-root': '' })
+  const warningsOf = async (host: LocalHost): Promise<string> =>
+    (await host.send('app', login.at('app'), { order })).files!.warnings?.join() ?? ''
+  assert.match(await warningsOf(root), /the user 65534 has delivered to .*app, and keeps another list/)
+  assert.match(await warningsOf(login), /root, as with --sudo, has delivered to/)
+  assert.equal(await warningsOf(login), '')
 })
 
 test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {

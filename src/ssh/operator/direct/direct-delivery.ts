@@ -9,9 +9,11 @@ import { closedParentText, wantedPath } from '../../../agent/deliveries/orders/r
 import { failureOfCheck, failureOfPlain } from '../../../agent/deliveries/releases/hooks.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { disturbed, isDisturbed, OutputFailure } from '../../../outputs/failures.ts'
+import type { LockTimes } from '../../../outputs/locks/lock-holders.ts'
 import { PathTally } from '../../../outputs/path-tally.ts'
 import { checkRemovedShare, PreviewLists, removedShare, warningOfShare } from '../../../outputs/phases/step-counts.ts'
-import type { PlacedFiles } from '../../../outputs/placing.ts'
+import type { LockOwner, PlacedFiles } from '../../../outputs/placing.ts'
+import { otherListWarning } from '../../shared/other-lists.ts'
 import type { RemoteShell } from '../../shared/remote-shell.ts'
 import type { SendingPace } from '../../shared/sending-pace.ts'
 import { DirectCommit, hasChanges, type Committed } from './direct-commit.ts'
@@ -21,7 +23,8 @@ import type { DirectSource } from './direct-source.ts'
 import { DirectStage } from './direct-stage.ts'
 import { sendFiles, type SentBatch } from './direct-transfer.ts'
 import { surveyDestination, type DestinationWish, type HostDestination } from './host-destination.ts'
-import { droppingCleanup, findingSlot, removingRecords } from './host-record.ts'
+import { HostLock } from './host-lock.ts'
+import { removingRecords } from './host-record.ts'
 import { HostShell } from './host-shell.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { denied, failureIn } from './shell-errors.ts'
@@ -34,21 +37,35 @@ export interface DirectOrder extends Omit<DestinationWish, 'placing'> {
   /** Tests a single file before it is put into place. */
   readonly check?: DirectHook | undefined
   readonly isCleaning: boolean
+  /** The command has a time limit. The bytes that have arrived then stay on the host after a break, for the next try. */
+  readonly isResumable: boolean
+  readonly writer: LockOwner
   readonly pace: SendingPace
   /** Ends the delivery with its reason, unless the host has begun to rename its files. */
   readonly signal: AbortSignal
   readonly clock?: Pick<Clock, 'schedule'>
+  readonly lockTimes?: LockTimes
+}
+
+export interface HostNeed {
+  /** The bytes of the files that the host lacks. */
+  readonly bytes: number
+  /** Those of them that replace an older file of about the same size. */
+  readonly similarBytes: number
+  /** Those of them that have not arrived in an earlier try. */
+  readonly leftBytes: number
 }
 
 /** Follows one host. The methods that return a promise reject with `NeedsAgent` if the host is to change its way. */
 export interface DirectWatch {
   /** An agent would do better for this reason, but a shell will do. */
   prefersAgent(reason: string): Promise<void>
-  /**
-   * The host lacks `bytes` of files. It has older files of about the same size in the place of `similarBytes` of them. `olderId` is the
-   * content that was last delivered there.
-   */
-  planned(bytes: number, similarBytes: number, olderId: string | undefined): Promise<void>
+  /** Only an agent is safe from other users, for this reason. The promise resolves if the host cannot run one. */
+  avoidsRace(reason: string): Promise<void>
+  /** Another writer has the destination's lock. Undefined when the wait is over. */
+  waitsFor(holder: string | undefined): void
+  /** `olderId` is the content that was last delivered there. */
+  planned(need: HostNeed, olderId: string | undefined): Promise<void>
   sent(batch: SentBatch): Promise<void>
   mayCompress(): boolean
   /** The files are in place, and only the hook is left. */
@@ -70,7 +87,8 @@ export class DirectDelivery {
   readonly #shell: HostShell
   readonly #order: DirectOrder
   readonly #watch: DirectWatch
-  readonly #warnings: string[] = []
+  readonly #lock: HostLock
+  readonly #warnings = new Set<string>()
   #path: string
   #checked: Pick<Receipt, 'beforeHook'> = {}
   #sent = { bytes: 0, wireBytes: 0, isCompressed: false }
@@ -78,6 +96,7 @@ export class DirectDelivery {
 
   constructor(remote: RemoteShell, order: DirectOrder, watch: DirectWatch) {
     this.#shell = new HostShell(remote, order.clock)
+    this.#lock = new HostLock(this.#shell, { writer: order.writer, times: order.lockTimes, onWait: (holder) => watch.waitsFor(holder) })
     this.#order = order
     this.#watch = watch
     this.#path = wantedPath(order)
@@ -94,6 +113,8 @@ export class DirectDelivery {
         return { status: 'failed', error: serialiseError(error), receivedBytes: this.#sent.bytes, reusedBytes: 0, ...this.#checked }
       throw error instanceof OutputFailure ? wordedFailure(error, this.#path) : error
     } finally {
+      // If the connection has ended, the host's shell releases the lock itself.
+      await this.#lock.release().catch(() => undefined)
       this.#stopListening()
     }
   }
@@ -121,7 +142,8 @@ export class DirectDelivery {
     const outcome = { path: this.#path, preview, receivedBytes: 0, reusedBytes: 0 }
     try {
       checkRemovals(plan)
-      if ([...stage.tops.keys()].some((home) => isLocked(plan, home))) throw denied(this.#path)
+      const closed = [...stage.tops.keys()].find((home) => isLocked(plan, home))
+      if (closed !== undefined) throw denied(stage.shownIn(closed))
       await stage.checkRoom()
       return { ...outcome, status: 'done' }
     } catch (error) {
@@ -133,16 +155,18 @@ export class DirectDelivery {
   async #deliver(): Promise<DirectOutcome> {
     let first: PlacedFiles | undefined
     for (let tries = 1; ; tries++) {
-      const plan = await this.#plan()
-      checkRemovals(plan)
+      const plan = await this.#planInTurn()
       const warning = warningOf(plan)
-      if (warning !== undefined && tries === 1) this.#warnings.push(warning)
+      if (warning !== undefined && tries === 1) this.#warnings.add(warning)
+      const { record, path } = plan.destination
+      if (this.#order.source.isTree && plan.terms.placing.delete !== true)
+        for (const uid of record.otherUsers) this.#warnings.add(otherListWarning(uid, path))
       const stage = new DirectStage(this.#shell, plan)
       try {
         const committed = await this.#carryOut(plan, stage)
         first ??= committed.files
         if (committed.disturbed !== undefined) throw disturbed(committed.disturbed)
-        return await this.#conclude(plan, { ...committed, files: first })
+        return await this.#conclude(plan, stage, { ...committed, files: first })
       } catch (error) {
         // If the connection has ended, the host's shell removes the stages itself.
         if (stage.isOpen) await stage.remove().catch(() => undefined)
@@ -151,22 +175,35 @@ export class DirectDelivery {
     }
   }
 
+  /** Returns a plan that no other writer can outdate any more. One without changes takes no lock, so it touches nothing. */
+  async #planInTurn(): Promise<DirectPlan> {
+    for (;;) {
+      const surveyedAt = Date.now()
+      const plan = await this.#plan()
+      const { destination, race } = plan
+      checkRemovals(plan)
+      if (race !== undefined) {
+        await this.#watch.avoidsRace(race)
+        this.#warnings.add(`Another user could have redirected this delivery, because ${race}. Only the relayed way rules that out.`)
+      }
+      await this.#makeParent(destination)
+      if (await this.#lock.covers(destination, hasChanges(plan) || destination.record.kept !== undefined, surveyedAt)) return plan
+    }
+  }
+
   async #carryOut(plan: DirectPlan, stage: DirectStage): Promise<Committed> {
-    const { source, pace, isCleaning } = this.#order
+    const { source, pace, isCleaning, isResumable } = this.#order
     const similar = stage.files.filter(({ entry, found }) => found?.kind === 'file' && 2 * found.bytes >= entry.bytes)
-    await this.#watch.planned(
-      stage.bytes,
-      similar.reduce((sum, { entry }) => sum + entry.bytes, 0),
-      plan.terms.before?.content,
-    )
+    const similarBytes = similar.reduce((sum, { entry }) => sum + entry.bytes, 0)
+    await stage.resume(source)
+    await this.#watch.planned({ bytes: stage.bytes, similarBytes, leftBytes: stage.lackingBytes }, plan.terms.before?.content)
     if (!hasChanges(plan)) {
       await source.requireUnchanged()
       await this.#check(stage)
       return new DirectCommit(plan, stage, { ids: await source.ids, digests: new Map(), staged: new Map() }).unchanged()
     }
-    await this.#makeParent(plan.destination)
     await stage.checkRoom()
-    await stage.open(!isCleaning)
+    await stage.open(isCleaning ? 'only-now' : isResumable ? 'keep' : 'also-later')
     // The files are hashed here while they travel. A failure is reported when the hashes are needed.
     const digests = source.digestsOf(stage.files, plan.destination.algorithm)
     digests.catch(() => undefined)
@@ -180,7 +217,7 @@ export class DirectDelivery {
     await this.#check(stage)
     // A host that has begun to change its files also records them and runs its hook, whatever happens here.
     this.#stopListening()
-    return new DirectCommit(plan, stage, { ids: await source.ids, digests: await digests, staged }).run(this.#shell)
+    return new DirectCommit(plan, stage, { ids: await source.ids, digests: await digests, staged }).run(this.#shell, this.#lock)
   }
 
   /** Tests the staged file, or the one in place if it has the right bytes already. Errors: hook-failed. */
@@ -202,18 +239,22 @@ export class DirectDelivery {
     const answer = await this.#shell.ask('the making of directories', `umask 0${umask.toString(8)}; mkdir -p ${shellWord(missingParent)}`)
     if (answer.code !== 0) throw failureIn(answer, missingParent)
     this.#shell.prelude += `cd ${shellWord(posix.dirname(path))} || exit`
-    if ((umask & 0o001) !== 0) this.#warnings.push(closedParentText(posix.dirname(path), 0o777 & ~umask))
+    if ((umask & 0o001) !== 0) this.#warnings.add(closedParentText(posix.dirname(path), 0o777 & ~umask))
   }
 
-  /** Writes the record, and runs the hook. */
-  async #conclude({ destination, steps }: DirectPlan, { files, recording }: Committed): Promise<DirectOutcome> {
+  /** Writes the record, releases the lock, and runs the hook. */
+  async #conclude(
+    { destination, steps }: DirectPlan,
+    stage: DirectStage,
+    { files, recording, retiming }: Committed,
+  ): Promise<DirectOutcome> {
     const { source, hook, id, isCleaning } = this.#order
-    const { record, path } = destination
+    const { record, path, user } = destination
     const { contentId } = await source.ids
-    const script = isCleaning ? removingRecords(record) : recording && findingSlot(record) + recording + droppingCleanup(record)
-    this.#shell.remote.atExit('')
+    const timing = this.#lock.isInside ? retiming : ''
+    const script = stage.forgetting() + (isCleaning ? removingRecords(record, user.uid) : recording) + this.#lock.releasing() + timing
     const answer = script === '' ? undefined : await this.#shell.ask('the writing of the record', script, { paths: steps.length })
-    if (source.isTree && answer?.one('unrecorded') === 'yes') this.#warnings.push(UNRECORDED)
+    if (source.isTree && answer?.one('unrecorded') === 'yes') this.#warnings.add(UNRECORDED)
     const { bytes, wireBytes, isCompressed } = this.#sent
     // The list of a directory is part of its content. It counts as received if the host had none of the files.
     const listBytes = source.isTree && files.unchanged === 0 && bytes > 0 ? source.entries.offsetAt(1) : 0
@@ -221,7 +262,7 @@ export class DirectDelivery {
     const outcome = {
       ...{ contentId, path, receivedBytes, reusedBytes: source.totalBytes - receivedBytes },
       ...(isCompressed && wireBytes < bytes && { wireBytes: wireBytes + listBytes }),
-      files: { ...files, ...(this.#warnings.length > 0 && { warnings: this.#warnings }) },
+      files: { ...files, ...(this.#warnings.size > 0 && { warnings: [...this.#warnings] }) },
     }
     if (hook === undefined) return { ...outcome, status: 'done' }
     this.#stopListening()

@@ -1,9 +1,10 @@
 /**
  * The stages of a plan on its host. As for an agent (outputs/phases/stages.ts), each directory that gets new entries has a private one. So
  * these entries are on the right disk, and inherit the directory's group, default access control list and labels.
- * The login's shell removes the stages when it ends, also after a lost connection.
+ * The login's shell removes the stages when it ends, also after a lost connection. Those of a delivery with a time limit are kept then,
+ * so that a job which repeats it makes progress.
  */
-import { randomBytes } from 'node:crypto'
+import { hash, randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { noRoom } from '../../../agent/base/errors.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
@@ -12,10 +13,11 @@ import type { Look } from '../../../outputs/disk/look.ts'
 import { disturbed, NOT_TO_THEM, notWritable, TAKEN_FOR_ANOTHER } from '../../../outputs/failures.ts'
 import type { Step } from '../../../outputs/job.ts'
 import type { DirectPlan } from './direct-plan.ts'
-import type { DirectSource, FileDigest } from './direct-source.ts'
+import { MAX_DIRECT_FILES, type DirectSource, type FileDigest } from './direct-source.ts'
 import { hashesIn, hashing, looksOf } from './host-looks.ts'
-import { droppingCleanup, findingSlot, savingCleanup } from './host-record.ts'
+import { clearingDead, clearingKept, droppingCleanup, savingCleanup, savingKept } from './host-record.ts'
 import { onAll, type HostShell } from './host-shell.ts'
+import { findLacking, type LackingFile } from './kept-parts.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { givingModes, givingOwners } from './rights-scripts.ts'
 import { failureIn } from './shell-errors.ts'
@@ -32,13 +34,15 @@ export class DirectStage {
   readonly bytes: number
   /** The steps whose entries are renamed into place, by their homes. */
   readonly tops: Map<string, Step[]> = new Map()
-  /** The host's folder of state, once the stages are open. Empty if it has none. */
-  slot = ''
+  /** The files that have to be sent. */
+  lacking: readonly LackingFile[]
   /** The stages may exist. */
   isOpen = false
   readonly #shell: HostShell
   readonly #plan: DirectPlan
-  readonly #name = `.polycast-${randomBytes(4).toString('hex')}`
+  #name = newName()
+  /** The host has the script that removes these stages later. */
+  #isKept = false
 
   constructor(shell: HostShell, plan: DirectPlan) {
     this.#shell = shell
@@ -46,11 +50,16 @@ export class DirectStage {
     this.made = plan.steps.filter(({ action }) => action === 'make')
     this.files = this.made.filter(({ entry }) => entry.kind === 'file')
     this.bytes = this.files.reduce((sum, { entry }) => sum + entry.bytes, 0)
+    this.lacking = this.files.map((file) => ({ file, from: 0 }))
     for (const step of this.made) if (!step.below.includes('/')) appendTo(this.tops, step.home, step)
   }
 
   get shownPath(): string {
     return this.#plan.destination.path
+  }
+
+  get lackingBytes(): number {
+    return this.lacking.reduce((sum, { file, from }) => sum + file.entry.bytes - from, 0)
   }
 
   /** The paths of the stages, as scripts name them. */
@@ -61,37 +70,59 @@ export class DirectStage {
   /** The path of a step's staged entry. */
   readonly wordOf = ({ home, below }: Step): string => `${this.#wordIn(home)}/${below}`
 
+  /** The path by which an error names the entries of a home. */
+  shownIn(home: string): string {
+    return this.#plan.files.shown(this.tops.get(home)![0]!.entry.path)
+  }
+
+  /** Takes over the stages that a broken delivery of the same plan has kept, or else removes them. Errors: ssh-lost, those of the source. */
+  async resume(source: DirectSource): Promise<void> {
+    const { destination } = this.#plan
+    const { kept } = destination.record
+    if (kept === undefined) return
+    this.#name = kept.name
+    const lacking = kept.key === this.#key() ? await findLacking(this.#shell, this, source, destination) : undefined
+    this.isOpen = this.#isKept = lacking !== undefined
+    this.lacking = lacking ?? this.lacking
+    if (this.isOpen) return
+    this.#name = newName()
+    await this.#shell.ask('the removal of the stages', clearingKept(destination.record), { paths: MAX_DIRECT_FILES })
+  }
+
   /** Refuses files that do not fit on the destination's disk. Errors: no-space, ssh-lost. */
   async checkRoom(): Promise<void> {
     const { path, missingParent, mounts, user } = this.#plan.destination
     const [home] = this.tops.keys()
-    if (this.bytes < MIN_CHECKED_BYTES || missingParent !== undefined || (this.tops.size > 1 && mounts.within(path) !== undefined)) return
+    const bytes = this.lackingBytes
+    if (bytes < MIN_CHECKED_BYTES || missingParent !== undefined || (this.tops.size > 1 && mounts.within(path) !== undefined)) return
     const { words } = await this.#shell.ask('df', `df -Pk ${shellWord(`./${home}`)}`)
     const [, total, used, available] = (/\s(\d+)\s+(\d+)\s+(\d+)\s+\d+%/.exec(words) ?? []).map(Number)
     // Root may use the reserved blocks. Some file systems report no size at all.
     const freeBytes = total ? 1024 * (user.uid === 0 ? Math.max(available!, total - used!) : available!) : Infinity
-    if (freeBytes < this.bytes) throw noRoom(path, this.bytes, freeBytes)
+    if (freeBytes < bytes) throw noRoom(path, bytes, freeBytes)
   }
 
-  /** Makes the stages, with the new directories and links in them. Rejects with an `OutputFailure`. Errors: ssh-lost. */
-  async open(isRecorded: boolean): Promise<void> {
-    const { record, stat } = this.#plan.destination
+  /**
+   * Makes the stages, with the new directories and links in them. After a break the shell removes them at once, or it may `keep` them.
+   * With `only-now` it leaves no script for a later login either. Rejects with an `OutputFailure`. Errors: ssh-lost.
+   */
+  async open(cleaning: 'only-now' | 'also-later' | 'keep'): Promise<void> {
+    const { record } = this.#plan.destination
+    const making = this.isOpen ? '' : this.#making()
     this.isOpen = true
-    this.#shell.remote.atExit(this.#cleanup() + droppingCleanup(record))
-    const ofKind = (kind: string): Step[] => this.made.filter(({ entry }) => entry.kind === kind)
+    this.#isKept ||= cleaning === 'keep'
+    this.#shell.atExit('stages', '')
+    const releasing = this.#shell.cleanup
+    this.#shell.atExit('stages', this.#cleanup() + droppingCleanup(record, this.#isKept))
     const script = [
-      isRecorded ? `${findingSlot(record)}say slot "$slot"; say said\n${savingCleanup(record, this.#cleanup())}` : '',
-      'umask 077\n',
-      // A default access control list overrules the umask. Unlike BusyBox's, GNU's `mkdir -m` keeps an inherited set-group-ID bit.
-      stat === 'gnu'
-        ? onAll('mkdir -m 700', this.words, '|| exit')
-        : onAll('mkdir', this.words, '|| exit') + onAll('chmod go-rwx', this.words, '2>/dev/null'),
-      onAll('mkdir', ofKind('directory').map(this.wordOf), '|| exit'),
-      ...ofKind('symlink').map((step) => `ln -s -- ${shellWord(step.entry.target!)} ${shellWord(this.wordOf(step))} || exit\n`),
+      cleaning === 'keep' ? savingKept(record, { name: this.#name, key: this.#key() }, this.#cleanup()) : '',
+      cleaning === 'only-now' ? '' : clearingDead(record) + savingCleanup(record, cleaning === 'keep' ? releasing : this.#shell.cleanup),
+      making || ':',
     ]
     const answer = await this.#shell.ask('the making of directories', script.join(''), { paths: this.made.length })
-    if (answer.code !== 0) throw failureIn(answer, this.shownPath)
-    this.slot = answer.one('slot')
+    const unmade = [...this.tops.keys()].find((home) => this.#wordIn(home) === answer.one('unmade'))
+    if (answer.code !== 0) throw failureIn(answer, unmade === undefined ? this.shownPath : this.shownIn(unmade))
+    if (answer.one('noted') === 'yes') this.#shell.atExit('stages', droppingCleanup(record, false))
   }
 
   /**
@@ -128,10 +159,32 @@ export class DirectStage {
 
   /** Removes the stages now, because the shell will be used for something else. Errors: ssh-lost. */
   async remove(): Promise<void> {
-    this.#shell.remote.atExit('')
-    await this.#shell.ask('the removal of the stages', this.#cleanup() + droppingCleanup(this.#plan.destination.record), {
-      paths: this.made.length,
-    })
+    await this.#shell.ask('the removal of the stages', this.#cleanup() + this.forgetting(), { paths: this.made.length })
+  }
+
+  /** Shell code that drops the saved scripts, for the next script to run once the stages are gone. */
+  forgetting(): string {
+    this.#shell.atExit('stages', '')
+    return this.isOpen ? droppingCleanup(this.#plan.destination.record, this.#isKept) : ''
+  }
+
+  /** Tells whether two plans make the same stages. */
+  #key(): string {
+    const made = this.made.map(({ index, home, below, entry, rights }) => [index, home, below, entry.kind, entry.target, rights])
+    return hash('sha256', JSON.stringify(made))
+  }
+
+  #making(): string {
+    const ofKind = (kind: string): Step[] => this.made.filter(({ entry }) => entry.kind === kind)
+    const isGnu = this.#plan.destination.stat === 'gnu'
+    return [
+      `umask 077; stages() { mkdir ${isGnu ? '-m 700 ' : ''}"$@" && return; for one do [ -d "$one" ] || say unmade "$one"; done; exit 1; }\n`,
+      onAll('stages', this.words),
+      // A default access control list overrules the umask. Unlike BusyBox's, GNU's `mkdir -m` keeps an inherited set-group-ID bit.
+      isGnu ? '' : onAll('chmod go-rwx', this.words, '2>/dev/null || :'),
+      onAll('mkdir', ofKind('directory').map(this.wordOf), '|| exit'),
+      ...ofKind('symlink').map((step) => `ln -s -- ${shellWord(step.entry.target!)} ${shellWord(this.wordOf(step))} || exit\n`),
+    ].join('')
   }
 
   #wordIn(home: string): string {
@@ -139,7 +192,8 @@ export class DirectStage {
   }
 
   #cleanup(): string {
-    const removing = onAll('chmod -R u+rwx', this.words) + onAll('rm -rf', this.words)
+    // Root needs no rights, and its `chmod` would follow a link in the place of a stage.
+    const removing = (this.#plan.destination.user.uid === 0 ? '' : onAll('chmod -R u+rwx', this.words)) + onAll('rm -rf', this.words)
     return `(cd ${shellWord(posix.dirname(this.shownPath))} || exit\n${removing}) 2>/dev/null\n`
   }
 
@@ -177,4 +231,8 @@ export class DirectStage {
     // With another group than the file that it replaces, the same bits would open it to other users.
     if (entry.kind === 'file' && look.gid !== (rights.gid ?? look.gid)) throw new NeedsAgent(`${path} has a group that the login is not in`)
   }
+}
+
+function newName(): string {
+  return `.polycast-${randomBytes(4).toString('hex')}`
 }

@@ -14,7 +14,7 @@ import { orderedRights, type OrderedRights } from '../../../outputs/disk/rights.
 import type { Placing } from '../../../outputs/placing.ts'
 import { CURRENT, HISTORY, MAX_LINKS, RELEASES } from '../../../outputs/release-links.ts'
 import { FUNCTIONS, HASHERS, looksIn, STATS } from './host-looks.ts'
-import { findingRecord, type RecordPlace } from './host-record.ts'
+import { findingRecord, recordPlaceIn, type RecordPlace } from './host-record.ts'
 import type { Answer, HostShell } from './host-shell.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { denied } from './shell-errors.ts'
@@ -164,10 +164,4 @@ function userIn(answer: Answer): HostDestination['user'] | undefined {
   const [, uid, gid, groups = ''] = /^uid=(\d+) gid=(\d+)(?:.* groups=([\d,]*))?/.exec(answer.one('id').replaceAll(/\([^)]*\)/g, '')) ?? []
   const umask = Number.parseInt(answer.one('umask'), 8) & 0o777
   return uid === undefined ? undefined : { uid: Number(uid), groups: [gid, ...(groups.match(/\d+/g) ?? [])].map(Number), umask }
-}
-
-function recordPlaceIn(answer: Answer): RecordPlace | undefined {
-  const [machine, name, login] = [answer.one('machine'), answer.one('record-name'), answer.one('login')]
-  const isValid = /^[\w.-]*$/.test(machine) && /^[\da-f]{32,40}$/.test(name) && /^\d{1,10}$/.test(login)
-  return isValid ? { machine, name, login: Number(login), roots: [...new Set(answer.all('root'))] } : undefined
 }

@@ -1,11 +1,17 @@
 /**
- * A host's record of the delivered files. It is the file that the host's temporary agent reads and writes (state-folder.ts), so each way
+ * A host's record of the delivered files. It is the file that the host's temporary agent reads and writes (host-lists.ts), so each way
  * removes what the other one has left. A host without a usable folder has no record, and then removes old files only with `--delete`.
+ *
+ * Beside the records lie the scripts that clean up after a delivery whose shell has not done so:
+ *
+ *     stages.PID     for the login with that process, in case it is killed
+ *     kept.NAME      for the stages that a delivery with `--timeout` has kept at a destination; its first line names them
  */
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { ROOT_PREFIX, STATE_PREFIX } from '../../shared/cache-layout.ts'
+import { KEPT_PREFIX, LISTS_PREFIX } from '../../shared/other-lists.ts'
 import { IS_PRIVATE } from '../program/host-survey.ts'
-import { onAll } from './host-shell.ts'
+import { onAll, type Answer } from './host-shell.ts'
 
 /** Where a host keeps the record of one destination. */
 export interface RecordPlace {
@@ -17,6 +23,16 @@ export interface RecordPlace {
   readonly login: number
   /** The possible folders of the state, the best first. */
   readonly roots: readonly string[]
+  /** The stages that a broken delivery has kept. */
+  readonly kept: KeptStages | undefined
+  /** The other users who have delivered to the destination since this one. */
+  readonly otherUsers: readonly number[]
+}
+
+export interface KeptStages {
+  readonly name: string
+  /** A hash of the plan that they were made for. */
+  readonly key: string
 }
 
 /** The folders of `claimState`, in its order. */
@@ -25,6 +41,8 @@ set -- /var/tmp "\${TMPDIR:-/tmp}" "$cache" /dev/shm`
 
 /** Short enough for one argument of a `printf` that is not built in. */
 const PIECE = /.{1,16000}/gsu
+/** Kept stages that nobody has resumed for this long are removed by the login's next delivery, whatever its destination. */
+const MAX_KEPT_DAYS = 7
 
 /**
  * The part of the survey that prints the newest record of the destination `$real`, and the facts of a `RecordPlace`. It also finds out
@@ -37,9 +55,9 @@ case $machine in *[!A-Za-z0-9_.-]*) machine=$(printf %s "$machine" | tr -c 'A-Za
 for namer in sha256sum 'sha256 -r' 'shasum -a 256' 'openssl dgst -sha256 -r' md5sum; do command -v \${namer%% *} >/dev/null && break; done
 name=$(printf %s "$real" | $namer); name=\${name%% *}; [ \${#name} != 64 ] || name=\${name%${'?'.repeat(24)}}; newest=
 say machine "$machine"; say record-name "$name"; say login $$
-${cacheFolder === undefined ? USUAL_STATE_BASES : `set -- ${shellWord(cacheFolder)}`}
+${cacheFolder === undefined ? USUAL_STATE_BASES : `set -- ${shellWord(cacheFolder.startsWith('/') ? cacheFolder : `./${cacheFolder}`)}`}
 for base do
-  case $base in /*) ;; *) base=$home/$base ;; esac
+  case $base in /*) ;; *) base=$home/\${base#./} ;; esac
   root=$base/${STATE_PREFIX}$uid; say root "$root"
   [ ! -e "$base/${ROOT_PREFIX}$uid" ] || say relayed yes
   [ -d "$root" ] && ${IS_PRIVATE} || continue
@@ -47,59 +65,108 @@ for base do
     [ -f "$file" ] && { [ -z "$newest" ] || [ "$file" -nt "$newest" ]; } && newest=$file
   done
   for file in "$root/$machine".*/data/agent.log; do [ ! -f "$file" ] || say relayed yes; done
+  file=$root/$machine.1/${KEPT_PREFIX}$name; [ ! -f "$file" ] || { read -r line <"$file"; say kept "$line"; }
+done
+[ ! -d "$real" ] || for base do
+  for file in "$base/${LISTS_PREFIX}"*/"$machine.$name"; do
+    user=\${file%/*}; user=\${user##*-}
+    [ ! -f "$file" ] || [ "$user" = "$uid" ] || { [ -n "$newest" ] && [ "$newest" -nt "$file" ]; } || say other-user "$user"
+  done
 done
 [ -z "$newest" ] || if command -v gzip >/dev/null; then printf '%s packed-record ' $mark; gzip -1 <"$newest"; echo
 else printf '%s record ' $mark; cat "$newest"; echo; fi`
 }
 
-/** Shell code that sets `$slot` to the host's folder of state, and makes it if it is missing. Without one, the variable is empty. */
-export function findingSlot({ roots, machine }: RecordPlace): string {
-  return `slot=
-for root in ${roots.map(shellWord).join(' ')}; do
-  { [ -d "$root" ] || mkdir -p -m 700 "$root"; } && ${IS_PRIVATE} && slot=$root/${shellWord(machine)}.1 &&
-    { [ -d "$slot/data/placed" ] || (umask 077; mkdir -p "$slot/data/placed"); } && [ -w "$slot/data/placed" ] && break
-  slot=
-done 2>/dev/null\n`
+/** Reads the answer to `findingRecord`. Undefined if it is malformed. */
+export function recordPlaceIn(answer: Answer): RecordPlace | undefined {
+  const [machine, name, login] = [answer.one('machine'), answer.one('record-name'), answer.one('login')]
+  if (!/^[\w.-]*$/.test(machine) || !/^[\da-f]{32,40}$/.test(name) || !/^\d{1,10}$/.test(login)) return undefined
+  const [, stages, key = ''] = /^# (\.polycast-[\da-f]{8}) (\w+)$/.exec(answer.one('kept')) ?? []
+  const otherUsers = answer.all('other-user').filter((user) => /^\d{1,10}$/.test(user))
+  return {
+    ...{ machine, name, login: Number(login), roots: [...new Set(answer.all('root'))] },
+    kept: stages === undefined ? undefined : { name: stages, key },
+    otherUsers: [...new Set(otherUsers.map(Number))],
+  }
 }
 
 /**
- * Shell code that replaces the record in `$slot`. A failure only prints the key `unrecorded`: the files matter more, and the old record
- * stays true for the unchanged ones.
+ * Shell code that replaces the record, in the first folder that has room. A failure only prints the key `unrecorded`: the files matter
+ * more, and the old record stays true for the unchanged ones.
  */
-export function writingRecord({ name, login }: RecordPlace, text: string, isDurable: boolean): string {
-  const file = `"$slot/data/placed/${name}"`
-  const aside = `"$slot/data/placed/${name}.${login}"`
-  const printing = onAll('printf %s', text.match(PIECE) ?? [], '|| exit')
+export function writingRecord(place: RecordPlace, text: string, isDurable: boolean): string {
+  const file = `"$slot/data/placed/${place.name}"`
+  const aside = `"$slot/data/placed/${place.name}.${place.login}"`
   const placing = `${isDurable ? `flush ${aside} && ` : ''}mv -f ${aside} ${file}`
-  return `{ [ -n "$slot" ] && (umask 077; exec >${aside}\n${printing}) && ${placing} || {
-  [ -z "$slot" ] || rm -f ${aside}; say unrecorded yes; say said; }; } 2>/dev/null\n`
+  // Some shells compare the times of files only to the second, so an older record in another folder has to go.
+  const dropping = inSlots(place, `[ "$root" != "$saved" ] && [ -f ${file} ]`, `rm -f ${file}`)
+  return `${saving(place, aside, text, placing)}if [ -z "$saved" ]; then say unrecorded yes; say said; else ${dropping}fi\n`
 }
 
-/**
- * Shell code that saves the script that removes a delivery's stages, in case the host crashes. It first runs the saved scripts of logins
- * that have ended.
- */
-export function savingCleanup({ login }: RecordPlace, cleanup: string): string {
-  return `[ -z "$slot" ] || {
-  for file in "$slot"/stages.*; do [ ! -f "$file" ] || kill -0 "\${file##*.}" || { sh "$file"; rm -f "$file"; }; done
-  printf %s ${shellWord(cleanup)} >"$slot/stages.${login}"
-} 2>/dev/null\n`
+/** Shell code that tells other users of the record that `writingRecord` has just written (other-lists.ts). */
+export function announcingRecord({ machine, name }: RecordPlace, uid: number): string {
+  return `[ -z "$saved" ] || (lists=\${saved%/*}/${LISTS_PREFIX}${uid}; [ -d "$lists" ] || mkdir -m 711 "$lists" || exit
+ls -ldn "$lists" | { read -r mode _ owner _; [ "$owner" = ${uid} ] && case $mode in drwx?-??-*) ;; *) false ;; esac; } &&
+  true >"$lists/${machine}.${name}") 2>/dev/null\n`
 }
 
-/** Shell code that removes the script of `savingCleanup`. */
-export function droppingCleanup({ roots, machine, login }: RecordPlace): string {
+/** Shell code that saves the script that cleans up after this login, in case it is killed. */
+export function savingCleanup(place: RecordPlace, cleanup: string): string {
+  return saving(place, `"$slot/stages.${place.login}"`, cleanup)
+}
+
+/** Shell code that notes the stages that a later delivery may resume, with the script that removes them. It prints the key `noted`. */
+export function savingKept(place: RecordPlace, { name, key }: KeptStages, cleanup: string): string {
+  return `${saving(place, keptFile(place), `# ${name} ${key}\n${cleanup}`)}[ -z "$saved" ] || { say noted yes; say said; }\n`
+}
+
+/** Shell code that removes the kept stages of the destination. */
+export function clearingKept(place: RecordPlace): string {
+  return inSlots(place, `[ -f ${keptFile(place)} ]`, `sh ${keptFile(place)}; rm -f ${keptFile(place)}`)
+}
+
+/** Shell code that runs the saved scripts of logins that have ended, and those of stages that were kept too long. */
+export function clearingDead(place: RecordPlace): string {
+  const isOver = `case \${file##*/} in stages.*) ! kill -0 "\${file##*.}" ;; *) [ -n "$(find "$file" -mtime +${MAX_KEPT_DAYS - 1})" ] ;; esac`
+  const running = `for file do if [ -f "$file" ] && ${isOver}; then sh "$file"; rm -f "$file"; fi; done`
+  return inSlots(place, `set -- "$slot"/stages.* "$slot"/${KEPT_PREFIX}* && { [ $# -gt 2 ] || [ -f "$1" ] || [ -f "$2" ]; }`, running)
+}
+
+/** Shell code that removes the scripts of `savingCleanup` and `savingKept`. */
+export function droppingCleanup({ roots, machine, login, name }: RecordPlace, isKept: boolean): string {
+  const names = [`stages.${login}`, ...(isKept ? [KEPT_PREFIX + name] : [])]
   return onAll(
     'rm -f',
-    roots.map((root) => `${root}/${machine}.1/stages.${login}`),
+    roots.flatMap((root) => names.map((one) => `${root}/${machine}.1/${one}`)),
     '2>/dev/null',
   )
 }
 
-/** Shell code that removes all records of this machine, for `--ssh-clean`. */
-export function removingRecords({ roots, machine }: RecordPlace): string {
-  return `for root in ${roots.map(shellWord).join(' ')}; do
-  [ -d "$root" ] && ${IS_PRIVATE} || continue
-  for slot in "$root"/${shellWord(machine)}.*; do rm -rf "$slot/data/placed"; rmdir "$slot/data" "$slot"; done
-  rmdir "$root"
-done 2>/dev/null; :\n`
+/** Shell code that removes all records of this machine and all kept stages, for `--ssh-clean`. */
+export function removingRecords(place: RecordPlace, uid: number): string {
+  const machine = shellWord(place.machine)
+  const removing = `for file in "$slot"/${KEPT_PREFIX}*; do [ ! -f "$file" ] || { sh "$file"; rm -f "$file"; }; done
+  for slot in "$root"/${machine}.*; do rm -rf "$slot/data/placed"; rmdir "$slot/data" "$slot"; done; rmdir "$root"
+  lists=\${root%/*}/${LISTS_PREFIX}${uid}
+  (cd -P "$lists" && [ "\${PWD##*/}" = "\${lists##*/}" ] && [ -O . ] && rm -f ./${machine}.*) && rmdir "$lists"`
+  return `${inSlots(place, '[ -d "$root" ]', removing)}:\n`
+}
+
+function keptFile({ name }: RecordPlace): string {
+  return `"$slot/${KEPT_PREFIX}${name}"`
+}
+
+/** Shell code that runs `body` for each private `$root` and its `$slot` for which `test` holds. The test comes first, as it is cheaper. */
+function inSlots({ roots, machine }: RecordPlace, test: string, body: string): string {
+  return `for root in ${roots.map(shellWord).join(' ')}; do slot=$root/${shellWord(machine)}.1
+  ${test} && ${IS_PRIVATE} || continue
+  ${body}
+done 2>/dev/null\n`
+}
+
+/** Shell code that writes `file` in the first folder that takes it, runs `then`, and sets `$saved` to that folder. */
+function saving(place: RecordPlace, file: string, text: string, then: string = ':'): string {
+  const printing = onAll('printf %s', text.match(PIECE) ?? [], '|| exit')
+  const writing = `(umask 077; [ -d "$slot/data/placed" ] || mkdir -p "$slot/data/placed" || exit; exec >${file}\n${printing}) && ${then}`
+  return `saved=\n${inSlots(place, '{ [ -d "$root" ] || mkdir -p -m 700 "$root"; }', `${writing} && saved=$root && break; rm -f ${file}`)}`
 }

@@ -75,7 +75,10 @@ export class HostShell {
   tools: ReadonlySet<string> = new Set()
   /** Shell code that runs before each script. */
   prelude = ''
+  /** Gives the shell code that keeps the destination's lock during a script with this much work. */
+  renewing: (workMs: number) => string = () => ''
   readonly #timed: TimedShell
+  readonly #atExit = { stages: '', lock: '' }
 
   constructor(remote: RemoteShell, clock?: Pick<Clock, 'schedule'>) {
     this.name = remote.target.name
@@ -83,16 +86,28 @@ export class HostShell {
     this.#timed = new TimedShell(remote, clock)
   }
 
+  /** The commands that the shell runs when it ends, also after a lost connection. */
+  get cleanup(): string {
+    return this.#atExit.stages + this.#atExit.lock
+  }
+
+  /** Sets a part of `cleanup`, from the next script on. */
+  atExit(part: 'stages' | 'lock', commands: string): void {
+    if (this.#atExit[part] === commands) return
+    this.#atExit[part] = commands
+    this.remote.atExit(this.cleanup)
+  }
+
   /** Runs a script without input. `step` is the subject of the error's sentence if it hangs. Errors: ssh-lost. */
-  async ask(step: string, script: string, { paths = 0, bytes = 0, ms = 0 }: Work = {}, hear?: Listener): Promise<Answer> {
-    const whole = this.#whole(script, '</dev/null')
+  async ask(step: string, script: string, work: Work = {}, hear?: Listener): Promise<Answer> {
+    const whole = this.#whole(this.renewing(msOf(work)) + script, '</dev/null')
     const isPacked = whole.length >= MIN_PACKED_CHARACTERS && this.tools.has('gzip') && hear === undefined
     const packed = isPacked ? gzipSync(scriptBytes(whole), { level: 1 }) : undefined
     const output = await (
       packed === undefined
         ? this.remote.capture(whole, MAX_ANSWER_BYTES, undefined, hear)
         : this.remote.capture(`trap '' HUP PIPE; ${this.reading(packed.length)} | gzip -dc | sh | gzip -1`, MAX_ANSWER_BYTES, [packed])
-    ).finally(this.#limit(step, STEP_MS + ms + MS_PER_PATH * paths + bytes / MIN_DISK_RATE))
+    ).finally(this.#limit(step, STEP_MS + msOf(work)))
     return this.#answer(step, packed === undefined ? output : this.unpacked(step, output))
   }
 
@@ -110,7 +125,8 @@ export class HostShell {
         yield piece
       }
     }
-    return this.#answer(step, await this.remote.capture(this.#whole(script, ''), MAX_ANSWER_BYTES, watched()).finally(() => cancel()))
+    const whole = this.#whole(this.renewing(0) + script, '')
+    return this.#answer(step, await this.remote.capture(whole, MAX_ANSWER_BYTES, watched()).finally(() => cancel()))
   }
 
   /** The command that copies the next bytes of its input. It may read further, so nothing may follow them. */
@@ -151,6 +167,11 @@ export class HostShell {
   #limit(step: string, limitMs: number): () => void {
     return this.#timed.limit(step, limitMs, (reason) => fail('ssh-lost', { host: this.name, reason }))
   }
+}
+
+/** The time that a step may take for its work. */
+export function msOf({ paths = 0, bytes = 0, ms = 0 }: Work): number {
+  return ms + MS_PER_PATH * paths + bytes / MIN_DISK_RATE
 }
 
 /** Lines that run a command on all paths, in as few calls as are safe. `end` follows the paths in each line. */

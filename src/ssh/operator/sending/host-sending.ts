@@ -2,12 +2,14 @@
  * Sends a file or a directory to the hosts of a command, each by the way that suits it (docs/specs/23-ssh.md §9). A host begins as soon as
  * its login is open, and a host that fails does not affect the others.
  */
+import { randomBytes } from 'node:crypto'
 import { basename } from 'node:path'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../agent/base/errors.ts'
 import { awakeClock } from '../../../agent/base/time/clock.ts'
 import type { DeliveryEvent } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { checkMaxDelete, checkPlacing } from '../../../agent/deliveries/orders/sending/placing-checks.ts'
+import { sharingWriter } from '../../../outputs/locks/lock-holders.ts'
 import { operatorName, type SshTarget } from '../../shared/host-list.ts'
 import type { RemoteShell } from '../../shared/remote-shell.ts'
 import { SendingPace } from '../../shared/sending-pace.ts'
@@ -16,6 +18,7 @@ import { DirectSource } from '../direct/direct-source.ts'
 import { NeedsAgent } from '../direct/needs-agent.ts'
 import type { Logins } from '../logins.ts'
 import type { HostSettings } from '../open-hosts.ts'
+import { writerName } from '../writer-name.ts'
 import { LoneStart } from './lone-start.ts'
 import { Permits } from './permits.ts'
 import { RelayRounds } from './relay-rounds.ts'
@@ -28,11 +31,15 @@ export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook' 
   /** If set, each host that can run the program takes the relayed way for this reason. */
   readonly prefersAgent?: string | undefined
   readonly isTree: boolean
+  /** The time that is left of `--timeout`; 0 for no limit. */
+  readonly leftMs: () => number
   readonly logins: Logins
   /** Gives the order to a temporary cluster of these hosts, and passes its events on. */
   readonly relay: (targets: readonly SshTarget[], hear: (event: DeliveryEvent) => void) => Promise<void>
   readonly show: (event: DeliveryEvent) => void
 }
+
+type SharedOrder = Omit<DirectOrder, 'writer'>
 
 type Order = SendOrder & { readonly id: string }
 
@@ -70,11 +77,14 @@ class HostSending {
   #reading = new AbortController()
   /** The hosts that may still need the source. Once there is none, its reading ends. */
   #readers: number
-  #direct: Promise<{ order: DirectOrder; permits: Permits } | NeedsAgent> | undefined
+  #direct: Promise<{ order: SharedOrder; permits: Permits } | NeedsAgent> | undefined
   /** The hosts that took the relayed way by choice. If they cannot run the program after all, they are sent the files directly. */
   readonly #mayReturn = new Set<string>()
   readonly #returned = new Set<string>()
   readonly #loneStart = new LoneStart(awakeClock)
+  /** The hosts that wait for a lock, with its holder. */
+  readonly #waits = new Map<string, string>()
+  readonly #writerName = writerName()
   #hasExplained = false
 
   constructor(order: Order, settings: SendingSettings) {
@@ -83,7 +93,7 @@ class HostSending {
     this.#order = order
     this.#settings = settings
     this.#report = new SendReport(order, operatorName(targets), hosts, show)
-    this.#choice = new WayChoice(hosts, rateBytesPerSec)
+    this.#choice = new WayChoice(hosts, rateBytesPerSec, settings.leftMs)
     this.#rounds = new RelayRounds(targets.length, awakeClock, (some) => this.#relay(some))
     this.#pace = new SendingPace(rateBytesPerSec)
     this.#signal = AbortSignal.any([signal, this.#failure.signal])
@@ -103,13 +113,13 @@ class HostSending {
   }
 
   /** Opens the source for the direct way, once for all hosts. */
-  #prepare(): Promise<{ order: DirectOrder; permits: Permits } | NeedsAgent> {
+  #prepare(): Promise<{ order: SharedOrder; permits: Permits } | NeedsAgent> {
     const { id, source: path, dest = '', name = basename(path), createDirectories = false, force, dryRun } = this.#order
-    const { isTree, hook, check, isCleaning, cacheFolder } = this.#settings
-    const open = async (): Promise<{ order: DirectOrder; permits: Permits }> => {
+    const { isTree, hook, check, isCleaning, cacheFolder, leftMs } = this.#settings
+    const open = async (): Promise<{ order: SharedOrder; permits: Permits }> => {
       const source = await DirectSource.open(this.#order, isTree, this.#reading.signal)
       this.#report.learn(source)
-      const place = { dest, name, createDirectories, isForced: force === true, cacheFolder }
+      const place = { isResumable: leftMs() > 0, dest, name, createDirectories, isForced: force === true, cacheFolder }
       const order = { ...place, id, source, isDryRun: dryRun === true, hook, check, isCleaning, pace: this.#pace, signal: this.#signal }
       return { order, permits: new Permits(Math.min(MAX_AT_ONCE.hosts, Math.ceil(MAX_AT_ONCE.entries / source.entries.count))) }
     }
@@ -163,7 +173,10 @@ class HostSending {
       const { prefersAgent } = this.#settings
       if (prefersAgent !== undefined && mayChoose && typeof (await fitness.program()) === 'string') throw new RelayIsBetter(prefersAgent)
       const release = await direct.permits.take()
-      const delivery = new DirectDelivery(shell, direct.order, this.#watchOf(name, mayChoose ? fitness : undefined, release))
+      const writer = { id: randomBytes(8).toString('hex'), name: this.#writerName }
+      const avoidsRace = (reason: string): Promise<void> => (mayRelay ? this.#avoidRace(fitness, reason) : Promise.resolve())
+      const watch = { ...this.#watchOf(name, mayChoose ? fitness : undefined, release), avoidsRace }
+      const delivery = new DirectDelivery(shell, { ...direct.order, writer }, watch)
       this.#report.endHost(name, await delivery.run().finally(release), 'direct', since)
     } catch (error) {
       if (error instanceof RelayIsBetter) {
@@ -180,7 +193,7 @@ class HostSending {
   }
 
   /** `fitness` is undefined if the host keeps the direct way whatever it costs. */
-  #watchOf(name: string, fitness: Fitness | undefined, release: () => void): DirectWatch {
+  #watchOf(name: string, fitness: Fitness | undefined, release: () => void): Omit<DirectWatch, 'avoidsRace'> {
     const choice = this.#choice
     let leftBytes = 0
     const isFit = async (): Promise<boolean> => {
@@ -199,13 +212,16 @@ class HostSending {
       prefersAgent: async (reason) => {
         if (fitness !== undefined && (await isFit())) throw new RelayIsBetter(reason)
       },
-      planned: async (bytes, similarBytes, olderId) => {
-        const isUpdate = fitness !== undefined && olderId !== undefined && bytes >= MIN_UPDATE_BYTES && this.#order.differences !== 'off'
+      waitsFor: (holder) => this.#noteWait(name, holder),
+      planned: async (need, olderId) => {
+        leftBytes = need.leftBytes
+        const isUpdate =
+          fitness !== undefined && olderId !== undefined && need.bytes >= MIN_UPDATE_BYTES && this.#order.differences !== 'off'
         const keptRate = isUpdate ? await (await import('../../shared/state-folder.ts')).findKeptRate(olderId) : undefined
-        choice.planned(name, (leftBytes = bytes), similarBytes, keptRate)
-        this.#report.progress(name, bytes, 0)
+        choice.planned(name, need, keptRate)
+        this.#report.progress(name, leftBytes, 0)
         await choose()
-        if (fitness !== undefined) await this.#loneStart.enter(name, bytes).then(choose)
+        if (fitness !== undefined) await this.#loneStart.enter(name, leftBytes).then(choose)
       },
       sent: async (batch) => {
         choice.sent(name, batch, this.#loneStart.isAlone(name))
@@ -219,6 +235,27 @@ class HostSending {
     }
   }
 
+  /** Neither the rates nor `--ssh-way` have a say here. */
+  async #avoidRace(fitness: Fitness, reason: string): Promise<void> {
+    const program = CAN_RELAY ? await fitness.program() : undefined
+    if (typeof program !== 'string') return
+    if (program === 'absent' || this.#settings.way === 'direct') this.#explain(fitness.shell.target.name, reason)
+    throw new RelayIsBetter(reason)
+  }
+
+  /** Only the first host is named, since the others are likely to have the same reason. */
+  #explain(host: string, reason: string): void {
+    if (!this.#hasExplained) this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
+    this.#hasExplained = true
+  }
+
+  /** Tells of each holder once, in the words of an agent. */
+  #noteWait(name: string, holder: string | undefined): void {
+    if (holder !== undefined && ![...this.#waits.values()].includes(holder)) this.#report.notice(`${name}: ${waitingFor(holder)}.`)
+    if (holder === undefined) this.#waits.delete(name)
+    else this.#waits.set(name, holder)
+  }
+
   /** The error of a host that needs an agent and cannot run one. Undefined if it takes the relayed way. */
   async #whyNoAgent({ message: reason, otherwise }: NeedsAgent, fitness: Fitness, mayRelay: boolean): Promise<PolycastError | undefined> {
     const { name: host } = fitness.shell.target
@@ -226,8 +263,7 @@ class HostSending {
       return asPolycastError(otherwise ?? fail('windows-unsupported', { what: `the relayed way, which ${host} needs because ${reason}` }))
     const program = mayRelay ? await fitness.program() : fail('host-unfit', { host, reason: 'it has not started there' })
     if (typeof program === 'string' || (mayRelay && fitness.shell.ended.aborted && otherwise !== undefined)) {
-      if (!this.#hasExplained && program !== 'present') this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
-      this.#hasExplained = true
+      if (program !== 'present') this.#explain(host, reason)
       return undefined
     }
     if (otherwise !== undefined || program.code !== 'host-unfit') return asPolycastError(otherwise ?? program)
@@ -252,12 +288,17 @@ class HostSending {
 
   #fail(name: string, given: PolycastError, way: SshWay | undefined, since: number): void {
     if (this.#failure.signal.aborted) return
+    const holder = this.#waits.get(name)
     const isLate = given.code === 'ssh-timeout' && way !== undefined
-    const error = serialiseError(isLate ? this.#report.timeoutOf(name) : given)
+    const error = serialiseError(isLate ? this.#report.timeoutOf(name, holder && `. It was ${waitingFor(holder)}`) : given)
     if (error.code.startsWith('path-')) this.#report.failWith(error)
     const status = /^ssh-|^host-unfit$/.test(error.code) ? 'unreachable' : 'failed'
     this.#report.endHost(name, { status, error, receivedBytes: 0, reusedBytes: 0 }, way, since)
   }
+}
+
+function waitingFor(holder: string): string {
+  return `waiting for ${sharingWriter(holder)}`
 }
 
 /** Whether a host has the program, could get it, or cannot run it. The host is asked at most once. */

@@ -106,9 +106,9 @@ export class SendReport {
   }
 
   /** The error of a host that has not got all bytes in time. */
-  timeoutOf(name: string): PolycastError {
-    const { timeoutMs, totalBytes } = this.#order
-    return fail('delivery-timeout', { timeoutMs, have: this.#live.get(name)?.haveBytes ?? 0, total: totalBytes ?? 'unknown' })
+  timeoutOf(name: string, hint?: string): PolycastError {
+    const { timeoutMs, totalBytes: total = 'unknown' } = this.#order
+    return fail('delivery-timeout', { timeoutMs, have: this.#live.get(name)?.haveBytes ?? 0, total, ...(hint !== undefined && { hint }) })
   }
 
   /** The source has failed, which fails the whole delivery. */

@@ -24,7 +24,7 @@ function wayOf({ hosts, bytes, uplink, hostLink = uplink, hasProgram = false, is
     return { bytes: sent, wireBytes: sent, isCompressed: false, ms: sent / (125 * mbit), isTelling: true }
   }
   if (!hasProgram) choice.noteLackOfProgram()
-  for (const name of names) choice.planned(name, bytes, isUpdate ? bytes : 0)
+  for (const name of names) choice.planned(name, { bytes, leftBytes: bytes, similarBytes: isUpdate ? bytes : 0 })
   choice.sent('web0', batchAt(Math.min(uplink, hostLink)), true)
   for (const name of names) choice.sent(name, batchAt(Math.min(uplink / hosts, hostLink)), false)
   return choice.isRelayBetter('web0') ? 'relay' : 'direct'
@@ -64,12 +64,12 @@ test('a huge delivery, or one with a low --rate, is relayed before a byte is sen
       Array.from({ length: 20 }, (_, at) => `web${at}`),
       rate,
     )
-    choice.planned('web0', bytes, 0)
+    choice.planned('web0', { bytes, leftBytes: bytes, similarBytes: 0 })
     assert.ok(choice.isRelayBetter('web0'))
     choice.noteRelaying('web0')
     choice.forget('web0')
-    choice.planned('web1', bytes, 0)
-    choice.planned('web2', 1000, 0)
+    choice.planned('web1', { bytes, leftBytes: bytes, similarBytes: 0 })
+    choice.planned('web2', { bytes: 1000, leftBytes: 1000, similarBytes: 0 })
     assert.deepEqual([choice.isRelayBetter('web1'), choice.isRelayBetter('web2')], [true, false])
   }
 })
@@ -77,8 +77,19 @@ test('a huge delivery, or one with a low --rate, is relayed before a byte is sen
 test('an update whose older version is kept here is relayed before a byte is sent, if that version took a slow link', () => {
   const isRelayed = (keptBytesPerSec: number | undefined): boolean => {
     const choice = new WayChoice(['web0'], 0)
-    choice.planned('web0', 14 * MB, 14 * MB, keptBytesPerSec)
+    choice.planned('web0', { bytes: 14 * MB, similarBytes: 14 * MB, leftBytes: 14 * MB }, keptBytesPerSec)
     return choice.isRelayBetter('web0')
   }
   assert.deepEqual([isRelayed(undefined), isRelayed(MB), isRelayed(12 * MB)], [false, true, false])
+})
+
+test('hosts stay direct if the program could not arrive before the timeout', () => {
+  const isRelayed = (leftMs: number): boolean => {
+    const hosts = Array.from({ length: 50 }, (_, at) => `web${at}`)
+    const choice = new WayChoice(hosts, MB, () => leftMs)
+    choice.noteLackOfProgram()
+    choice.planned('web0', { bytes: 100 * MB, similarBytes: 0, leftBytes: 100 * MB })
+    return choice.isRelayBetter('web0')
+  }
+  assert.deepEqual([isRelayed(0), isRelayed(600_000), isRelayed(30_000)], [true, true, false])
 })

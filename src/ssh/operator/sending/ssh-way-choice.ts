@@ -5,6 +5,7 @@
  * Two rates are needed. If this machine's link is the limit, one host alone gets as much as all together, and relaying pays. If each host's
  * own link is the limit, it does not. So the first host of a large delivery sends alone for a moment.
  */
+import type { HostNeed } from '../direct/direct-delivery.ts'
 import type { SentBatch } from '../direct/direct-transfer.ts'
 
 /** Until a rate is measured, the link counts as 10 Gbit/s. All rates here are in bytes per millisecond. */
@@ -25,7 +26,7 @@ const DIFFERENCE = { share: 0.1, rate: 20_000 }
 const METERED_RATE = 125
 /**
  * The share of the direct way's time that the relayed way may take. A short delivery has to gain clearly, since the figures are rough. A
- * long one may lose a little: it can then be resumed, and the program travels only once in a host's life.
+ * long one may lose a little: it then resumes after any break, and the program travels only once in a host's life.
  */
 const ALLOWED_SHARE = { short: 0.7, long: 1.2, longFromMs: 15_000 }
 /** Once one host is relayed, so are those that lack at least this share of its bytes. */
@@ -44,6 +45,7 @@ interface Need {
 
 export class WayChoice {
   readonly #maxRate: number
+  readonly #leftMs: () => number
   readonly #needs = new Map<string, Need>()
   /** The hosts that have neither a plan nor a way yet. */
   readonly #unplanned: Set<string>
@@ -53,8 +55,9 @@ export class WayChoice {
   /** The bytes that the first host lacked when it changed its way. */
   #relayedBytes = 0
 
-  /** `rateBytesPerSec` is the limit of `--rate`, or 0. */
-  constructor(hosts: readonly string[], rateBytesPerSec: number) {
+  /** `rateBytesPerSec` is the limit of `--rate`, and `leftMs` gives the rest of `--timeout`. Each is 0 without a limit. */
+  constructor(hosts: readonly string[], rateBytesPerSec: number, leftMs: () => number = () => 0) {
+    this.#leftMs = leftMs
     this.#unplanned = new Set(hosts)
     this.#maxRate = rateBytesPerSec / 1000 || FASTEST_RATE
   }
@@ -65,13 +68,13 @@ export class WayChoice {
   }
 
   /** `keptBytesPerSec` is set if this machine has kept the host's version. It is the rate at which that version went there, or 0. */
-  planned(host: string, bytes: number, similarBytes: number, keptBytesPerSec?: number): void {
+  planned(host: string, { bytes, similarBytes, leftBytes }: HostNeed, keptBytesPerSec?: number): void {
     const isKept = keptBytesPerSec !== undefined
     // Measuring the link anew would cost more bytes than the difference has.
     if (isKept) this.#loneRate ??= keptBytesPerSec / 1000 || METERED_RATE
     const relayedBytes = isKept ? DIFFERENCE.share * bytes : bytes - REUSED_SHARE * similarBytes
     this.#unplanned.delete(host)
-    this.#needs.set(host, { relayedBytes, makingMs: isKept ? bytes / DIFFERENCE.rate : 0, leftBytes: bytes, rate: undefined, wireRate: 0 })
+    this.#needs.set(host, { relayedBytes, makingMs: isKept ? bytes / DIFFERENCE.rate : 0, leftBytes, rate: undefined, wireRate: 0 })
   }
 
   /** `isAlone` says that no other host was sent anything meanwhile. */
@@ -117,6 +120,8 @@ export class WayChoice {
     const copyBytes = Math.max(...open.map(({ relayedBytes }) => relayedBytes))
     const makingMs = Math.max(...open.map((need) => need.makingMs))
     const programMs = this.#lacksProgram ? PROGRAM.ms + PROGRAM.bytes / (copyRate * this.#wireShare) : 0
+    // The program's journey does not resume, so a job that repeats its command would never get past it.
+    if (startMsOf(hosts) + programMs > (this.#leftMs() || Infinity)) return false
     const relayedMs = startMsOf(hosts) + programMs + makingMs + (RELAYED_COPIES * copyBytes) / copyRate
     return relayedMs <= directMs * (directMs < ALLOWED_SHARE.longFromMs ? ALLOWED_SHARE.short : ALLOWED_SHARE.long)
   }

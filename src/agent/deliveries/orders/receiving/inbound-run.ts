@@ -4,6 +4,7 @@ import type { Failure, RunStage, Step, StepResult } from '../../../../core/deliv
 import { assert } from '../../../../core/lib/assert.ts'
 import { deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
+import { sharingWriter } from '../../../../outputs/locks/lock-holders.ts'
 import { orForMemory } from '../../../base/memory/memory-budget.ts'
 import type { Receipt } from '../delivery-info.ts'
 import { MAX_WAIT_LENGTH, type WaitResult } from '../delivery-messages.ts'
@@ -74,7 +75,7 @@ export class InboundRun {
     if (steps.images !== undefined)
       return stage === 'place' ? 'its engine to load the image, or its hook' : 'the layers of the image, from other members'
     const { writingMember } = this.#content
-    if (writingMember !== undefined) return `${writingMember}, which shares the destination and is writing to it`
+    if (writingMember !== undefined) return sharingWriter(writingMember)
     // A release and an undo run their hook as a part of the switch.
     const isSwitch = stage === 'place' && (steps.isRelease === true || steps.undoes !== undefined)
     const early = [steps.before, steps.once, steps.check].filter(Boolean).join(' or ') || undefined

@@ -56,6 +56,7 @@ interface Parts extends Omit<ReceivingParts, 'releases' | 'writes' | 'writer'> {
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their coordinator. */
   readonly maxInbound: number
   readonly ranks: Ranks
+  readonly writerName?: string | undefined
 }
 
 type Input = ReceiverInput<InboundTerms, Receipt>
@@ -90,7 +91,7 @@ export class Inbounds {
     // Most nodes never get a release, so the module is loaded at its first use.
     const releases = (): Promise<Releases> =>
       (loaded ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(this.#parts, deliveredRecords(parts))))
-    const writer = lockOwnerOf(calls.selfName, parts.dataDirectory)
+    const writer = { ...lockOwnerOf(calls.selfName, parts.dataDirectory), shownName: parts.writerName }
     this.#parts = { ...parts, hooks: shownHooks(parts), releases, writes: { count: 0 }, writer }
     this.#ranks = parts.ranks
     const receiver = new Receiver({

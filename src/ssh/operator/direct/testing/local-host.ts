@@ -12,6 +12,7 @@ import {
   chownSync,
 } from 'node:fs'
 import { spawnSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import type { TestContext } from 'node:test'
@@ -125,11 +126,21 @@ export class LocalHost {
         isDryRun: false,
         hook: undefined,
         isCleaning: false,
+        isResumable: false,
+        writer: { id: randomBytes(8).toString('hex'), name: 'ann@laptop' },
         pace: new SendingPace(0),
         signal: over.signal,
       }
       const nothing = async (): Promise<void> => undefined
-      const idle = { prefersAgent: nothing, planned: nothing, sent: nothing, mayCompress: () => true, onPlaced: () => undefined }
+      const idle = {
+        prefersAgent: nothing,
+        avoidsRace: nothing,
+        waitsFor: () => undefined,
+        planned: nothing,
+        sent: nothing,
+        mayCompress: () => true,
+        onPlaced: () => undefined,
+      }
       return await new DirectDelivery(shell, { ...place, ...usual, ...order }, { ...idle, ...watch }).run()
     } finally {
       await shell.close()

@@ -1,0 +1,74 @@
+/** A delivery with a time limit goes on where its last try has stopped. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import * as fs from 'node:fs'
+import { join } from 'node:path'
+import { test, type TestContext } from 'node:test'
+import { fail } from '../../../agent/base/errors.ts'
+import type { SentBatch } from './direct-transfer.ts'
+import { LocalHost, skipWithout, type Tools } from './testing/local-host.ts'
+
+const GNU = { skip: skipWithout('gnu') }
+const LARGE_BYTES = 2 * 1024 * 1024
+
+/** A host with a delivery of `app` that was cut off in its large file. Returns the bytes that have arrived. */
+async function broken(t: TestContext, tools: Tools = 'gnu'): Promise<{ host: LocalHost; arrived: number; total: number }> {
+  const host = new LocalHost(t, tools)
+  fs.mkdirSync(join(host.sources, 'app/a'), { recursive: true })
+  for (const name of ['a/one', 'a/two', 'z']) fs.writeFileSync(join(host.sources, 'app', name), 'small')
+  fs.symlinkSync('z', join(host.sources, 'app/link'))
+  fs.writeFileSync(join(host.sources, 'app/large'), randomBytes(LARGE_BYTES))
+  let arrived = 0
+  const sent = async ({ bytes }: SentBatch): Promise<void> => {
+    if ((arrived += bytes) > 1000) host.shell!.abort(fail('ssh-lost', { host: 'web1', reason: 'cut' }))
+  }
+  await assert.rejects(host.send('app', 'app', { order: { isResumable: true }, watch: { sent } }), { code: 'ssh-lost' })
+  return { host, arrived, total: LARGE_BYTES + 15 }
+}
+
+function assertWhole(host: LocalHost): void {
+  execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
+  assert.deepEqual(fs.readdirSync(host.home).toSorted(), ['app', 'cache'])
+  assert.deepEqual(fs.readdirSync(join(host.records, '../..')), ['data'])
+}
+
+for (const tools of ['gnu', 'busybox'] as const)
+  test(`with ${tools}, the next try sends only the rest`, { skip: skipWithout(tools) }, async (t) => {
+    const { host, arrived, total } = await broken(t, tools)
+    let bytes = 0
+    await host.send('app', 'app', { watch: { sent: async (batch) => void (bytes += batch.bytes) } })
+    assert.equal(arrived + bytes, total)
+    assertWhole(host)
+  })
+
+test('bytes of an older source are not kept, although it has the same sizes', GNU, async (t) => {
+  const { host } = await broken(t)
+  fs.writeFileSync(join(host.sources, 'app/large'), randomBytes(LARGE_BYTES))
+  fs.writeFileSync(join(host.sources, 'app/a/one'), 'other')
+  await host.send('app', 'app', { order: { isResumable: true } })
+  assertWhole(host)
+})
+
+test('a source with other files removes the kept stages', GNU, async (t) => {
+  const { host } = await broken(t)
+  fs.rmSync(join(host.sources, 'app/large'))
+  await host.send('app', 'app')
+  assertWhole(host)
+})
+
+test('stages that nobody resumes go with any delivery after a week, and at once with --ssh-clean', GNU, async (t) => {
+  for (const isCleaning of [false, true]) {
+    const { host } = await broken(t)
+    host.fake('find', 'real "$@"')
+    const slot = join(host.records, '../..')
+    await host.send('app/z', 'first')
+    const [note] = fs.readdirSync(slot).filter((name) => name.startsWith('kept.'))
+    if (!isCleaning) fs.utimesSync(join(slot, note!), 1, 1)
+    await host.send('app/z', 'second', { order: { isCleaning } })
+    assert.deepEqual(
+      fs.readdirSync(host.home).filter((name) => /^\.polycast-[\da-f]+$/.test(name)),
+      [],
+    )
+  }
+})

@@ -1,0 +1,57 @@
+/**
+ * Finds the bytes that a broken delivery has left in its stages, so that the next one sends only the rest. The source may have changed
+ * since, and the host may have crashed. So a file, or the first part of one, counts only if it has the hash of the source's same bytes.
+ */
+import type { Step } from '../../../outputs/job.ts'
+import { partPath } from '../../../outputs/stage-name.ts'
+import type { DirectSource } from './direct-source.ts'
+import type { HostDestination } from './host-destination.ts'
+import { hashesIn, hashing, looksOf } from './host-looks.ts'
+import { onAll, type HostShell } from './host-shell.ts'
+
+/** A file that has to be sent, from this byte on. */
+export interface LackingFile {
+  readonly file: Step
+  readonly from: number
+}
+
+interface Stages {
+  readonly words: readonly string[]
+  readonly made: readonly Step[]
+  readonly files: readonly Step[]
+  readonly wordOf: (step: Step) => string
+}
+
+const STEP = 'the reading of the files that have arrived before'
+
+/** Removes the files that are of no use. Undefined if the stages are not as they were made. Errors: ssh-lost, those of the source. */
+export async function findLacking(
+  shell: HostShell,
+  { words, made, files, wordOf }: Stages,
+  source: DirectSource,
+  { user, algorithm }: HostDestination,
+): Promise<LackingFile[] | undefined> {
+  const namesOf = (file: Step): string[] => [wordOf(file), partPath(wordOf(file), file.index)]
+  const others = made.filter(({ entry }) => entry.kind !== 'file')
+  const asked = [...words, ...others.map(wordOf), ...files.flatMap(namesOf)]
+  const looks = looksOf(shell, STEP, await shell.ask(STEP, onAll('look', asked), { paths: asked.length }))
+  const isPrivate = (word: string): boolean => {
+    const look = looks.get(word)
+    return look?.kind === 'directory' && look.uid === user.uid && (look.mode & 0o077) === 0
+  }
+  if (!words.every(isPrivate) || others.some((step) => looks.get(wordOf(step))?.kind !== step.entry.kind)) return undefined
+  const found = new Set(files.flatMap(namesOf).filter((word) => looks.has(word)))
+  const bytes = [...found].reduce((sum, word) => sum + looks.get(word)!.bytes, 0)
+  const hashes = hashesIn(await shell.ask(STEP, hashing([...found]), { paths: found.size, bytes }))
+  const lacking: LackingFile[] = []
+  for (const file of files) {
+    const [whole, part] = namesOf(file) as [string, string]
+    const isRight = async (word: string, length: number): Promise<boolean> =>
+      hashes.has(word) && hashes.get(word) === (await source.digestOf(file, algorithm, length)).hash
+    const partBytes = Math.min(looks.get(part)?.bytes ?? 0, file.entry.bytes)
+    if (await isRight(whole, file.entry.bytes)) found.delete(whole)
+    else lacking.push({ file, from: partBytes > 0 && (await isRight(part, partBytes)) && found.delete(part) ? partBytes : 0 })
+  }
+  const isClean = found.size === 0 || (await shell.ask(STEP, onAll('rm -f', found, '|| exit'), { paths: found.size })).code === 0
+  return isClean ? lacking : undefined
+}

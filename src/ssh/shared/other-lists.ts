@@ -1,0 +1,15 @@
+/**
+ * Each user of a host has a private list of the files that it has delivered to a directory. Old files stay when two users take turns, as
+ * a login and its `--sudo` do. So each list has an empty twin that other users can find by its name, and whose time is the list's.
+ *
+ *     BASE/polycast-lists-UID/MACHINE.NAME     beside the folder of the state; other users may enter the folder, but not list it
+ */
+
+export const LISTS_PREFIX = 'polycast-lists-'
+/** The name of the script that removes the stages which the direct way has kept at a destination, before the name of its record. */
+export const KEPT_PREFIX = 'kept.'
+
+export function otherListWarning(uid: number, path: string): string {
+  const user = uid === 0 ? 'root, as with --sudo,' : `the user ${uid}`
+  return `Since this login's last delivery, ${user} has delivered to ${path}, and keeps another list of delivered files. Old files that only that list has stay, unless you give --delete.`
+}
