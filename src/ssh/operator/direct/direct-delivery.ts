@@ -8,6 +8,7 @@ import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { closedParentText, wantedPath } from '../../../agent/deliveries/orders/receiving/wanted-path.ts'
 import { failureOfCheck, failureOfPlain } from '../../../agent/deliveries/releases/hooks.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { parentMode } from '../../../outputs/disk/rights.ts'
 import { disturbed, isDisturbed, OutputFailure } from '../../../outputs/failures.ts'
 import type { LockTimes } from '../../../outputs/locks/lock-holders.ts'
 import { PathTally } from '../../../outputs/path-tally.ts'
@@ -233,13 +234,20 @@ export class DirectDelivery {
   }
 
   /** The directories of `--mkdir` follow the login's umask. With an owner or a group they are open to all, as an agent makes them. */
-  async #makeParent({ missingParent, path, user, rights }: HostDestination): Promise<void> {
+  async #makeParent({ missingParent, path, user }: HostDestination): Promise<void> {
     if (missingParent === undefined) return
-    const umask = user.umask & ((rights.uid ?? rights.gid) === undefined ? 0o077 : 0o022)
-    const answer = await this.#shell.ask('the making of directories', `umask 0${umask.toString(8)}; mkdir -p ${shellWord(missingParent)}`)
+    const mode = parentMode(this.#order.source.placing, user.umask)
+    const answer = await this.#shell.ask(
+      'the making of directories',
+      `umask 0${(0o777 & ~mode).toString(8)}; mkdir -p ${shellWord(missingParent)}`,
+    )
     if (answer.code !== 0) throw failureIn(answer, missingParent)
     this.#shell.prelude += `cd ${shellWord(posix.dirname(path))} || exit`
-    if ((umask & 0o001) !== 0) this.#warnings.add(closedParentText(posix.dirname(path), 0o777 & ~umask))
+    this.#warnIfClosed(posix.dirname(path), mode)
+  }
+
+  #warnIfClosed(directory: string, mode: number): void {
+    if ((mode & 0o001) === 0) this.#warnings.add(closedParentText(directory, mode))
   }
 
   /** Writes the record, releases the lock, and runs the hook. */
@@ -251,6 +259,7 @@ export class DirectDelivery {
     const { source, hook, id, isCleaning } = this.#order
     const { record, path, user } = destination
     const { contentId } = await source.ids
+    if (source.attributes.hasSeveralSources === true && steps[0]!.action === 'make') this.#warnIfClosed(path, steps[0]!.rights.mode)
     const timing = this.#lock.isInside ? retiming : ''
     const script = stage.forgetting() + (isCleaning ? removingRecords(record, user.uid) : recording) + this.#lock.releasing() + timing
     const answer = script === '' ? undefined : await this.#shell.ask('the writing of the record', script, { paths: steps.length })

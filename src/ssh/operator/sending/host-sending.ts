@@ -239,13 +239,14 @@ class HostSending {
   async #avoidRace(fitness: Fitness, reason: string): Promise<void> {
     const program = CAN_RELAY ? await fitness.program() : undefined
     if (typeof program !== 'string') return
-    if (program === 'absent' || this.#settings.way === 'direct') this.#explain(fitness.shell.target.name, reason)
+    this.#explain(fitness.shell.target.name, reason, program)
     throw new RelayIsBetter(reason)
   }
 
-  /** Only the first host is named, since the others are likely to have the same reason. */
-  #explain(host: string, reason: string): void {
-    if (!this.#hasExplained) this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
+  /** The relayed way needs a word only if it costs the program or overrules `--ssh-way`. Further hosts are likely to have the same reason. */
+  #explain(host: string, reason: string, program: 'present' | 'absent' | PolycastError): void {
+    if (this.#hasExplained || (program === 'present' && this.#settings.way !== 'direct')) return
+    this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
     this.#hasExplained = true
   }
 
@@ -263,7 +264,7 @@ class HostSending {
       return asPolycastError(otherwise ?? fail('windows-unsupported', { what: `the relayed way, which ${host} needs because ${reason}` }))
     const program = mayRelay ? await fitness.program() : fail('host-unfit', { host, reason: 'it has not started there' })
     if (typeof program === 'string' || (mayRelay && fitness.shell.ended.aborted && otherwise !== undefined)) {
-      if (program !== 'present') this.#explain(host, reason)
+      this.#explain(host, reason, program)
       return undefined
     }
     if (otherwise !== undefined || program.code !== 'host-unfit') return asPolycastError(otherwise ?? program)
