@@ -8,7 +8,7 @@ import { errorCode } from '../core/lib/unknown-values.ts'
 /** Rows of the table of errors that outputs name, with their params. */
 export type Refusal =
   | { readonly code: 'dest-exists' | 'dest-exists-as-directory' | 'dest-missing-directory'; readonly params: { readonly path: string } }
-  | { readonly code: 'dest-not-writable'; readonly params: { readonly path: string; readonly reason: string } }
+  | { readonly code: 'dest-not-writable'; readonly params: { readonly path: string; readonly reason: string; readonly variant?: 'link' } }
   | { readonly code: 'dest-behind-release-link'; readonly params: { readonly path: string; readonly target: string } }
   | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string; readonly variant: 'link' } }
   | {

@@ -2,9 +2,10 @@
 import { basename, dirname } from 'node:path'
 import { Tree } from '../core/content/tree.ts'
 import { isWireError } from '../core/wire/wire-error.ts'
-import { Directories, Directory, Roots } from './disk/directory.ts'
+import { Directories, Roots, type Directory } from './disk/directory.ts'
 import { lookAt } from './disk/look.ts'
 import { isMountedElsewhere, Mounts } from './disk/mounts.ts'
+import { openTrusted } from './disk/planted.ts'
 import { orderedRights } from './disk/rights.ts'
 import { notWritable, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost } from './job.ts'
@@ -110,7 +111,7 @@ export async function findDestination(
   roots: Roots | undefined,
   isRelease: boolean,
 ): Promise<{ parent: Directory; name: string }> {
-  const parent = await Directory.open(dirname(path))
+  const parent = await openTrusted(dirname(path))
   try {
     roots?.check(parent.real, path)
     if (isRelease && parent.real !== dirname(path)) throw notWritable(path, 'a link has taken the place of a directory on the way')

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
-import { asNobody } from './testing/as-nobody.ts'
+import { asNobody, NOBODY } from './testing/as-nobody.ts'
 import { koffi, readableBy } from './testing/attributes.ts'
 import { mount, SampleHost, SampleSource, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
 
@@ -73,6 +73,28 @@ test(
     assert.deepEqual([fs.readFileSync(file, 'utf8'), fs.statSync(file).uid], ['v2', 4321])
   },
 )
+
+test('a plain delivery into a release warns that it changes the release in place', async (context) => {
+  const { root, write } = makeBed(context)
+  fs.mkdirSync(join(root, 'releases/1'), { recursive: true })
+  fs.writeFileSync(join(root, '.polycast-releases.json'), '')
+  fs.symlinkSync('releases/1', join(root, 'current'))
+  const warnings = async (): Promise<string> =>
+    (await write(treeOf({ index: 'new' }), join(root, 'current'))).files.warnings?.join() ?? 'none'
+  assert.match(await warnings(), /releases\/1 belongs to a release, which is changed in place/)
+  assert.equal(await warnings(), 'none')
+})
+
+test('a user other than root is warned when a replaced program loses its capabilities', onlyRoot, (context) => {
+  const root = temporaryDirectory(context)
+  const order = { dest: join(root, 'server'), records: join(root, 'records') }
+  fs.chownSync(root, NOBODY, NOBODY)
+  asNobody({ ...order, source: 'v1', placing: { mode: '0755' } })
+  if (koffi === undefined || spawnSync('setcap', ['cap_net_bind_service=ep', order.dest]).status !== 0)
+    return context.skip('NOT RUN: it needs koffi, setcap and a file system with capabilities')
+  assert.match(asNobody({ ...order, source: 'v2' }).files?.warnings?.join() ?? 'none', /server loses its capabilities/)
+  assert.equal(asNobody({ ...order, source: 'v3' }).files?.warnings, undefined)
+})
 
 test('when delete removes most of a directory that no delivery has written, the output warns', async (context) => {
   const { root, write } = makeBed(context)

@@ -39,6 +39,7 @@ import {
   warningOfRemovals,
   type Plan,
 } from './phases/plan.ts'
+import { warningsOfChanges } from './phases/plan-warnings.ts'
 import { inherit } from './disk/rights.ts'
 import { finishFile, Staging } from './phases/staging.ts'
 import { outputTurns } from './place-turns.ts'
@@ -150,6 +151,7 @@ class Output {
     }
     if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway()))
       throw notWritable(shownPath(job, ''), OVERTAKEN)
+    if (hasChanges(job, plan)) job.warnings.push(...(await warningsOfChanges(job, plan.steps)))
     try {
       return await carryOut(job, plan, this.#lock, staged)
     } catch (error) {

@@ -40,9 +40,18 @@ export async function linksOutOf(folder: string, below: string = ''): Promise<st
 
 /** Whether a real directory is the folder of a release, or lies in one. */
 export async function isInRelease(directory: string): Promise<boolean> {
-  for (let above = dirname(directory); above !== dirname(above); above = dirname(above))
-    if (basename(above) === RELEASES && (await lookAt(nativePath(join(dirname(above), HISTORY)))) !== undefined) return true
-  return false
+  return (await releasesAbove(directory)) !== undefined
+}
+
+/** The destination of the release that a real path is the folder of, or lies in. `has` tells whether an entry exists. */
+export async function releasesAbove(path: string, has: (path: string) => Promise<boolean> = exists): Promise<string | undefined> {
+  for (let above = dirname(path); above !== dirname(above); above = dirname(above))
+    if (basename(above) === RELEASES && (await has(join(dirname(above), HISTORY)))) return dirname(above)
+  return undefined
+}
+
+async function exists(path: string): Promise<boolean> {
+  return (await lookAt(nativePath(path))) !== undefined
 }
 
 /** Refuses a path below the real directory `start` that leads through a link in a release, directly or by way of other links. */

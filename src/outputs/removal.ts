@@ -5,7 +5,6 @@ import { namesIn, type Directory } from './disk/directory.ts'
 import { errnoName, isGone } from './failures.ts'
 import { lookAt, type Look } from './disk/look.ts'
 import { isOwn, unlinkingIn, type MayUnlink } from './disk/permissions.ts'
-import type { NativePath } from './native-path.ts'
 import { closing } from './disk/closing.ts'
 
 /** Whether an entry, given by its real path, may be removed. A directory's entries are asked about separately. */
@@ -105,31 +104,11 @@ export async function removeIfEmpty(parent: Directory, name: string): Promise<vo
   }
 }
 
-/**
- * Removes a private file or directory tree, and returns whether it is all gone. Read-only directories are made writable first, as far as
- * this user may.
- */
-export async function removeTree(path: NativePath): Promise<boolean> {
-  try {
-    await fs.promises.rm(path, { recursive: true, force: true })
-    return true
-  } catch (error) {
-    if (errnoName(error) !== 'EACCES' && errnoName(error) !== 'EPERM') return false
-  }
-  try {
-    await openUpAll(String(path))
-    await fs.promises.rm(path, { recursive: true, force: true })
-    return true
-  } catch {
-    return false
-  }
-}
-
-async function openUpAll(path: string): Promise<void> {
-  if (!(await fs.promises.lstat(path)).isDirectory()) return
-  await fs.promises.chmod(path, 0o700)
-  for (const entry of await fs.promises.readdir(path, { withFileTypes: true }))
-    if (entry.isDirectory()) await openUpAll(join(path, entry.name))
+/** Removes a private file or directory tree, and returns whether it is all gone. */
+export async function removeTree(parent: Directory, name: string): Promise<boolean> {
+  const found = await lookAt(parent.at(name))
+  if (found !== undefined) await remove(parent, name, found, ALL_MAY_GO, () => undefined)
+  return (await lookAt(parent.at(name))) === undefined
 }
 
 /** Runs `work` while a directory of this user is readable and writable. Its mode is restored, because it may stay. */

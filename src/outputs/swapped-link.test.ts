@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput } from './output.ts'
-import { SampleHost, SampleSource, temporaryDirectory, treeOf } from './testing/sample-source.ts'
+import { SampleHost, SampleSource, stagesOf, temporaryDirectory, treeOf } from './testing/sample-source.ts'
 
 const CASES = [
   { what: 'the directory of a file', source: () => new SampleSource(Buffer.from('new')), dest: 'site/sub/f', swapped: 'site/sub' },
@@ -38,3 +38,51 @@ for (const { what, source, dest, swapped } of CASES) {
     assert.equal(fs.readFileSync(join(outside, 'site/sub/f'), 'utf8'), 'before')
   })
 }
+
+const AS_ROOT = { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' }
+
+for (const [what, source] of [
+  ['a few files', () => treeOf({ 'sub/f': 'new' })],
+  ['many files', () => treeOf(Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`sub/${at}`, 'new'])))],
+] as const) {
+  test(`nothing is written or given away elsewhere when the stage of ${what} becomes a link`, AS_ROOT, async (context) => {
+    const [root, outside] = [temporaryDirectory(context), temporaryDirectory(context)]
+    fs.mkdirSync(join(outside, 'site/sub'), { recursive: true })
+    const [content, host] = [source(), new SampleHost(temporaryDirectory(context))]
+    const read = content.readBytes.bind(content)
+    // The bytes of the files are read once the staged directories exist.
+    content.readBytes = (...range) => {
+      const [stage] = stagesOf(host)
+      if (stage !== undefined && !fs.existsSync(join(root, 'moved'))) {
+        fs.renameSync(stage, join(root, 'moved'))
+        fs.symlinkSync(outside, stage)
+      }
+      return read(...range)
+    }
+    await writeOutput(content, join(root, 'site'), { overwrite: true, roots: ['/'], placing: { owner: '4321' } }, host).catch(
+      (error: unknown) => {
+        assert.ok(error instanceof OutputFailure, String(error))
+      },
+    )
+    assert.ok(fs.existsSync(join(root, 'moved')), 'it was swapped')
+    assert.deepEqual(fs.readdirSync(outside, { recursive: true, encoding: 'utf8' }).toSorted(), ['site', 'site/sub'])
+    assert.equal(fs.statSync(join(outside, 'site/sub')).uid, 0)
+  })
+}
+
+test("a hard link that takes the name of a kept file meanwhile does not get that file's new owner", AS_ROOT, async (context) => {
+  const [root, host] = [temporaryDirectory(context), new SampleHost(temporaryDirectory(context))]
+  const [secret, kept] = [join(root, 'secret'), join(root, 'site/kept')]
+  fs.writeFileSync(secret, 'secret')
+  await writeOutput(treeOf({ kept: 'same' }), join(root, 'site'), {}, host)
+  host.begin = (paths) => {
+    if (fs.statSync(secret).nlink === 1 && paths.some((path) => !path.includes('lock')) && !fs.existsSync(join(root, 'moved'))) {
+      fs.renameSync(kept, join(root, 'moved'))
+      fs.linkSync(secret, kept)
+    }
+    return Promise.resolve()
+  }
+  await writeOutput(treeOf({ kept: 'same', more: '' }), join(root, 'site'), { overwrite: true, placing: { owner: '4321' } }, host)
+  assert.ok(fs.existsSync(join(root, 'moved')), 'it was swapped')
+  assert.deepEqual([fs.statSync(secret).uid, fs.readFileSync(kept, 'utf8')], [0, 'same'])
+})

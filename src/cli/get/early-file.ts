@@ -31,7 +31,7 @@ export class EarlyFile implements CopyTarget {
   readonly #destinationOf: (name: string) => string | undefined
   readonly #mayReplace: boolean
   #parent: Directory | undefined
-  #aside: string | undefined
+  #aside: { readonly directory: Directory; readonly path: string; readonly file: string } | undefined
   #opened: Opened | undefined
   #writtenBytes = 0
 
@@ -77,7 +77,7 @@ export class EarlyFile implements CopyTarget {
       if (opened === undefined || parent === undefined) return
       // A symbolic link on the path may point elsewhere by now. The file has inherited its group and access control list from the original
       // directory, so it is moved only if the destination is still in that directory.
-      const [here, there] = await Promise.all([fs.promises.stat(parent.at('.')), fs.promises.stat(dirname(dirname(path)))])
+      const [here, there] = await Promise.all([fs.promises.stat(parent.at('.')), fs.promises.stat(`${dirname(path)}/..`)])
       if (here.dev !== there.dev || here.ino !== there.ino) return
       await opened.handle.truncate(this.#writtenBytes) // The file may end in a hole.
       await opened.copy.sync()
@@ -95,7 +95,9 @@ export class EarlyFile implements CopyTarget {
     this.#writtenBytes = 0
     await opened?.copy.stop()
     await opened?.handle.close().catch(() => undefined) // its bytes were synced, or are not wanted
+    const aside = this.#aside
     this.#removeAside()
+    await aside?.directory.close()
     await parent?.close()
   }
 
@@ -105,13 +107,15 @@ export class EarlyFile implements CopyTarget {
     const found = await lookAt(parent.at(name))
     if (found !== undefined && (found.kind !== 'file' || !this.#mayReplace)) return this.discard()
     if (!isText(parent.textAt(name)) || (await Mounts.read()).has(join(parent.real, name))) return this.discard()
-    const aside = parent.textAt(`.polycast-${randomBytes(4).toString('hex')}`)
-    await fs.promises.mkdir(aside, { mode: 0o700 })
-    this.#aside = aside
+    const aside = `.polycast-${randomBytes(4).toString('hex')}`
+    await fs.promises.mkdir(parent.at(aside), { mode: 0o700 })
+    // The directory is held open, because the owner of its parent can put a link in its place.
+    const directory = await parent.child(aside)
+    const path = directory.textAt(partPath(name, 0))
+    this.#aside = { directory, path: parent.textAt(aside), file: path }
     // A second Ctrl-C or a closed standard output ends the process at once, so the directory is also removed on exit.
     process.on('exit', this.#removeAside)
     const { followCopy } = await import('../../agent/base/files/file-copy.ts')
-    const path = join(aside, partPath(name, 0))
     const handle = await fs.promises.open(path, 'wx', 0o600)
     this.#opened = { path, handle, copy: followCopy(handle, contentBytes) }
   }
@@ -123,7 +127,9 @@ export class EarlyFile implements CopyTarget {
   readonly #removeAside = (): void => {
     process.off('exit', this.#removeAside)
     try {
-      if (this.#aside !== undefined) fs.rmSync(this.#aside, { recursive: true, force: true })
+      if (this.#aside === undefined) return
+      fs.rmSync(this.#aside.file, { force: true })
+      fs.rmdirSync(this.#aside.path)
     } catch {
       // The disk has failed or become read-only, which the write at the end reports.
     }

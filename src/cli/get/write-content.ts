@@ -3,8 +3,11 @@
  * It behaves like a shell: a device or a pipe is written to, a link is followed, and an existing file keeps its mode.
  */
 import * as fs from 'node:fs'
-import { dirname } from 'node:path'
+import { basename, dirname } from 'node:path'
 import type { GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
+import { closing } from '../../outputs/disk/closing.ts'
+import { Directory } from '../../outputs/disk/directory.ts'
+import { isGuarded, trustedRealPath } from '../../outputs/disk/planted.ts'
 import { errnoName, notWritable } from '../../outputs/failures.ts'
 import type { OutputHost } from '../../outputs/job.ts'
 import { nativePath } from '../../outputs/native-path.ts'
@@ -117,7 +120,7 @@ export class PathOutput {
 async function writeThrough(source: ApiSource, path: string, found: fs.Stats, signal: AbortSignal): Promise<void> {
   const opened = found.isFile() ? descriptorOf(path) : undefined
   const reader = found.isFIFO() ? await waitForReader(path, signal) : undefined
-  const handle = opened === undefined ? await fs.promises.open(nativePath(path), fs.constants.O_WRONLY) : undefined
+  const handle = opened === undefined ? await openToWrite(path) : undefined
   await reader?.close()
   try {
     for await (const piece of source.readPieces(0, source.totalBytes)) {
@@ -130,6 +133,15 @@ async function writeThrough(source: ApiSource, path: string, found: fs.Stats, si
   } finally {
     await handle?.close()
   }
+}
+
+/** Opens a device or a pipe. Root follows only the links that every output follows. */
+async function openToWrite(path: string, flags: number = 0): Promise<fs.promises.FileHandle> {
+  const { O_WRONLY, O_NOFOLLOW } = fs.constants
+  const real = isGuarded(path) ? await trustedRealPath(path) : path
+  // A pipe without a name has no real path. Its link in /proc is all there is.
+  if (!isGuarded(real)) return fs.promises.open(nativePath(path), O_WRONLY | flags)
+  return closing(Directory.openReal(dirname(real)), (parent) => fs.promises.open(parent.at(basename(real)), O_WRONLY | O_NOFOLLOW | flags))
 }
 
 /** The descriptor of this process that a path like /dev/stdout or /dev/fd/3 stands for. */
@@ -147,7 +159,7 @@ async function waitForReader(path: string, signal: AbortSignal): Promise<fs.prom
   for (;;) {
     signal.throwIfAborted()
     try {
-      return await fs.promises.open(nativePath(path), fs.constants.O_WRONLY | fs.constants.O_NONBLOCK)
+      return await openToWrite(path, fs.constants.O_NONBLOCK)
     } catch (error) {
       if (!(error instanceof Error) || !('code' in error) || error.code !== 'ENXIO') throw error
       await new Promise((resolve) => setTimeout(resolve, READER_EVERY_MS))

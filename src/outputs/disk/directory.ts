@@ -5,7 +5,7 @@
  * In path strings, lone surrogates stand for bytes that are not UTF-8 (core/lib/path-bytes.ts).
  */
 import * as fs from 'node:fs'
-import { dirname, join, sep } from 'node:path'
+import { basename, dirname, join, resolve, sep } from 'node:path'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { errnoName, notWritable, OutputFailure } from '../failures.ts'
 import { nativePath, realPath, type NativePath } from '../native-path.ts'
@@ -32,6 +32,12 @@ export class Directory {
     return Directory.#open(nativePath(path), 0)
   }
 
+  /** Opens a directory by its real path. No link is followed, so one that has appeared on the way gives ENOTDIR. */
+  static openReal(path: string): Promise<Directory> {
+    if (path === sep) return Directory.open(sep)
+    return closing(Directory.open(sep), (top) => top.within(path.slice(1), (parent, name) => parent.child(name)))
+  }
+
   static async #open(path: NativePath, flags: number): Promise<Directory> {
     if (!fs.existsSync('/proc/self/fd')) {
       if (flags !== 0 && !(await fs.promises.lstat(path)).isDirectory())
@@ -55,9 +61,10 @@ export class Directory {
     return Directory.#open(this.at(name), O_NOFOLLOW)
   }
 
-  /** Opens a subdirectory, following a link. */
-  linked(name: string): Promise<Directory> {
-    return Directory.#open(this.at(name), 0)
+  /** Runs `work` in the directory that holds the last name of a relative path. No link is followed on the way. */
+  within<T>(path: string, work: (directory: Directory, name: string) => Promise<T>): Promise<T> {
+    const slash = path.indexOf('/')
+    return slash < 0 ? work(this, path) : closing(this.child(path.slice(0, slash)), (child) => child.within(path.slice(slash + 1), work))
   }
 
   /** The path of a name in this directory, or of a path below it, for node:fs. Valid until the directory is closed. */
@@ -154,7 +161,8 @@ export function isWithin(directory: string, path: string): boolean {
 export class Directories {
   readonly #top: Directory
   readonly #roots: Roots
-  readonly #links: Set<string> = new Set()
+  /** The real paths that the followed links lead to. */
+  readonly #links: Map<string, string> = new Map()
   readonly #open: Map<string, { directory: Promise<Directory>; users: number }> = new Map()
 
   constructor(top: Directory, roots: Roots) {
@@ -162,9 +170,9 @@ export class Directories {
     this.#roots = roots
   }
 
-  /** From now on the link `path` counts as the directory that it leads to, as long as that is below a root. */
-  follow(path: string): void {
-    this.#links.add(path)
+  /** From now on the link `path` counts as the directory `real`, as long as that is below a root. The link is not read again. */
+  follow(path: string, real: string): void {
+    this.#links.set(path, real)
   }
 
   /** Runs `work` in a directory, given by its path below the top or by its real path. */
@@ -201,25 +209,10 @@ export class Directories {
   }
 
   async #find(path: string): Promise<Directory> {
-    if (path.startsWith('/')) {
-      return this.#checked(await Directory.open(path), path)
-    }
-    const slash = path.lastIndexOf('/')
-    return this.in(slash < 0 ? '' : dirname(path), async (parent) => {
-      const name = path.slice(slash + 1)
-      if (!this.#links.has(path)) return parent.child(name)
-      return this.#checked(await parent.linked(name), join(parent.real, name))
-    })
-  }
-
-  async #checked(directory: Directory, path: string): Promise<Directory> {
-    try {
-      this.#roots.check(directory.real, path)
-      return directory
-    } catch (error) {
-      await directory.close()
-      throw error
-    }
+    const real = path.startsWith('/') ? path : this.#links.get(path)
+    if (real === undefined) return this.in(path.includes('/') ? dirname(path) : '', (parent) => parent.child(basename(path)))
+    this.#roots.check(real, resolve(this.#top.real, path))
+    return Directory.openReal(real)
   }
 
   async #closeSome(most: number): Promise<void> {

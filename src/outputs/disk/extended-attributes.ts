@@ -18,6 +18,7 @@ interface Calls {
 
 /** These attributes are hashes of the old file's bytes, so they are not copied. */
 const OF_BYTES = new Set(['security.ima', 'security.evm'])
+const CAPABILITIES = 'security.capability'
 const DEFAULT_LIST = 'system.posix_acl_default'
 const [ACL_USER_OBJ, ACL_GROUP_OBJ, ACL_MASK, ACL_OTHER] = [0x01, 0x04, 0x10, 0x20]
 const ACCESS_LISTS = ['system.posix_acl_access', DEFAULT_LIST]
@@ -59,11 +60,17 @@ export function copyExtendedAttributes(path: string | Buffer, fd: number, skipsC
   if (names === undefined) return
   for (const name of ACCESS_LISTS) if (!names.includes(name)) calls.remove(fd, Buffer.from(`${name}\0`))
   for (const name of names) {
-    if (OF_BYTES.has(name) || (skipsCapabilities && name === 'security.capability')) continue
+    if (OF_BYTES.has(name) || (skipsCapabilities && name === CAPABILITIES)) continue
     const key = Buffer.from(`${name}\0`, 'latin1')
     const value = read((into, room) => calls.get(from, key, into, room))
     if (value !== undefined && value.length > 0) calls.set(fd, key, value, value.length, 0)
   }
+}
+
+/** Whether a file has capabilities(7); false if that cannot be told. */
+export function hasCapabilities(path: string | Buffer): boolean {
+  const calls = attributeCalls()
+  return calls !== undefined && namesOf(calls, Buffer.concat([Buffer.from(path as string), NUL]))?.includes(CAPABILITIES) === true
 }
 
 /** All attributes of an entry as one text; undefined if they cannot be read. */

@@ -27,7 +27,7 @@ const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK, W_OK, X_OK } = fs.constants
 export const MIN_BATCH_ENTRIES = 64
 const MAX_LOOKED_PATHS = 2048
 
-/** An entry's place. No link is followed on the way to `home`, which is a directory below the batch's base. */
+/** An entry's place. `home` is a directory below the batch's base. No link is followed on the way to the entry. */
 export interface AtHome {
   readonly home: string
   readonly path: string
@@ -117,7 +117,7 @@ export class FileBatches {
     let closed = lastClosed
     for (const [row, path] of paths.entries()) {
       const isClosed = path[closed.length] === '/' && path.startsWith(closed)
-      const stats = !isClosed && this.#watched(shown, () => statusOrFalse(prefix + path))
+      const stats = !isClosed && this.#watched(shown, () => statusOrFalse(nativePath(prefix + path)))
       looks.set(row, stats)
       if (!isClosed && !looks.isDirectory(row)) closed = path
     }
@@ -144,7 +144,7 @@ export class FileBatches {
   lookIn(base: Base, entries: readonly AtHome[]): Int32Array {
     const looks = new Looks(entries.length)
     this.#each(base, entries, ({ home, path }, row, homes) => {
-      const look = (): fs.BigIntStats | undefined | false => statusOrFalse(homes.prefixOf(home) + path)
+      const look = (): fs.BigIntStats | undefined | false => statusOrFalse(homes.at(home, path))
       looks.set(row, orElse(look, false))
     })
     return looks.rows(0, entries.length)
@@ -176,7 +176,7 @@ export class FileBatches {
   /** Removes files, and stops at the first whose ctime is no longer `ctimeNs`. */
   unlink(base: Base, files: readonly (AtHome & Pick<Stamp, 'ctimeNs'>)[]): Done {
     return this.#each(base, files, ({ home, path, ctimeNs }, _, homes) => {
-      const file = nativePath(homes.prefixOf(home) + path)
+      const file = homes.at(home, path)
       if (String(fs.lstatSync(file, { bigint: true }).ctimeNs) !== ctimeNs) throw new Error('the file has changed')
       fs.unlinkSync(file)
     })
@@ -184,12 +184,12 @@ export class FileBatches {
 
   /** Makes private directories. */
   makeStages(base: Base, entries: readonly AtHome[]): Done {
-    return this.#each(base, entries, ({ home, path }, _, homes) => fs.mkdirSync(nativePath(homes.prefixOf(home) + path), 0o700))
+    return this.#each(base, entries, ({ home, path }, _, homes) => fs.mkdirSync(homes.at(home, path), 0o700))
   }
 
   /** Removes empty directories. */
   removeStages(base: Base, entries: readonly AtHome[]): Done {
-    return this.#each(base, entries, ({ home, path }, _, homes) => fs.rmdirSync(nativePath(homes.prefixOf(home) + path)))
+    return this.#each(base, entries, ({ home, path }, _, homes) => fs.rmdirSync(homes.at(home, path)))
   }
 
   /** Creates entries, and returns their rows of `Looks` and the checksums of the files. */
@@ -199,10 +199,10 @@ export class FileBatches {
     const olds = new HomeCursor(base.prefix)
     const done = this.#each(base, entries, (entry, row, homes) => {
       const { kind, rights, target, modifiedAtUs, isFilledLater, replaces: old } = entry
-      const replaces = old && orElse(() => nativePath(olds.prefixOf(old.home) + old.path), undefined)
+      const replaces = old && orElse(() => olds.at(old.home, old.path), undefined)
       const bytes = buffer.subarray(entry.at, entry.at + entry.bytes)
       const fill = kind === 'file' ? (fd: number): void => fillFile(fd, bytes, entry.similar) : undefined
-      const path = nativePath(homes.prefixOf(entry.home) + entry.path)
+      const path = homes.at(entry.home, entry.path)
       looks.set(row, createEntry(path, { kind, rights, target, modifiedAtUs, isFilledLater, replaces }, fill, entry.isSynced))
       checksums.push(kind === 'file' ? crc32(bytes) : -1)
     })
@@ -213,7 +213,7 @@ export class FileBatches {
   /** Gives new directories their rights, now that they are filled. */
   finishDirectories(base: Base, directories: readonly (AtHome & { readonly rights: Rights })[]): Done {
     return this.#each(base, directories, ({ home, path, rights }, _, homes) => {
-      const fd = openDirectory(nativePath(homes.prefixOf(home) + path))
+      const fd = openDirectory(homes.at(home, path))
       try {
         finishEntry(fd, { rights })
       } finally {
@@ -227,10 +227,10 @@ export class FileBatches {
     const looks = new Looks(entries.length)
     const targets = new HomeCursor(base.prefix)
     const done = this.#each(base, entries, ({ home, path, to }, row, homes) => {
-      const target = (to.home === home ? homes : targets).prefixOf(to.home) + to.path
-      if (mustBeFree && fs.lstatSync(nativePath(target), { throwIfNoEntry: false }) !== undefined)
+      const target = targets.at(to.home, to.path)
+      if (mustBeFree && fs.lstatSync(target, { throwIfNoEntry: false }) !== undefined)
         throw Object.assign(new Error('the name is taken'), { code: 'EEXIST', syscall: 'rename' })
-      fs.renameSync(nativePath(homes.prefixOf(home) + path), nativePath(target))
+      fs.renameSync(homes.at(home, path), target)
       looks.set(row, statusOrFalse(target))
     })
     targets.close()
@@ -260,9 +260,9 @@ export class FileBatches {
 
 const here = new FileBatches((_path, work) => work())
 
-function statusOrFalse(path: string): fs.BigIntStats | undefined | false {
+function statusOrFalse(path: NativePath): fs.BigIntStats | undefined | false {
   try {
-    return fs.lstatSync(nativePath(path), { bigint: true, throwIfNoEntry: false })
+    return fs.lstatSync(path, { bigint: true, throwIfNoEntry: false })
   } catch {
     return false
   }

@@ -3,7 +3,7 @@
  * a link, so a link that somebody swaps in leads nowhere. Neighbours are cheap, because the directory above the present one stays open.
  */
 import * as fs from 'node:fs'
-import { nativePath } from '../native-path.ts'
+import { nativePath, type NativePath } from '../native-path.ts'
 import { O_PATH } from './directory.ts'
 
 const { O_DIRECTORY, O_NOFOLLOW } = fs.constants
@@ -43,6 +43,13 @@ export class HomeCursor {
       this.#home = child
     }
     return this.#home.prefix
+  }
+
+  /** The path of an entry at `path` below a home. A stage lies in a directory that others may change, so its links are not followed either. */
+  at(home: string, path: string): NativePath {
+    const slash = path.lastIndexOf('/')
+    const directory = slash < 0 ? home : home === '' ? path.slice(0, slash) : `${home}/${path.slice(0, slash)}`
+    return nativePath(this.prefixOf(directory) + path.slice(slash + 1))
   }
 
   close(): void {

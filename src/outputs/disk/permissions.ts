@@ -16,6 +16,7 @@ export const STICKY = 0o1000
 /** Bits of capabilities(7). */
 const CAP_DAC_OVERRIDE = 1
 const CAP_FOWNER = 3
+const CAP_SETFCAP = 31
 
 /** Whether this user is the owner, and so may change the mode. */
 export function isOwn({ uid }: Pick<Look, 'uid'>): boolean {
@@ -48,6 +49,10 @@ export async function mayGiveAway(directory: Directory, uid: number | undefined,
     )
   // File servers and some other file systems do not support O_TMPFILE. The answer is then yes.
   return closing(fs.promises.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600), mayChown).catch(() => true)
+}
+
+export function maySetCapabilities(): boolean {
+  return hasCapability(CAP_SETFCAP)
 }
 
 /** Whether an entry of one directory may be removed or replaced by a rename. */

@@ -13,9 +13,10 @@ import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
 import { formatLine, lingeringPaths, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
 import { exchange } from '../disk/name-exchange.ts'
-import { about, disturbed, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
-import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
-import { lookAt, type Look, type Stamp } from '../disk/look.ts'
+import { about, disturbed, errnoName, isGone, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
+import { lookAt, lookOf, type Look, type Stamp } from '../disk/look.ts'
+import type { NativePath } from '../native-path.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOwn } from '../disk/permissions.ts'
 import type { PlacedFiles } from '../placing.ts'
@@ -186,15 +187,15 @@ export class Commit {
     const old = step.isInTheWay ? await lookAt(directory.at(name)) : undefined
     await (old === undefined ? this.#rename(directory, step) : this.#displace(directory, step, old))
     this.#hasChanged = true
-    if (entry.kind === 'directory' && (rights.mode & 0o200) === 0) await fs.promises.chmod(directory.at(name), rights.mode)
+    if (entry.kind === 'directory' && (rights.mode & 0o200) === 0) await setMode(directory, name, rights.mode)
   }
 
   async #rename(directory: Directory, step: Step): Promise<void> {
     const { entry, below: name } = step
     try {
       const move = entry.path === '' && !this.#job.mayReplace && entry.kind !== 'directory' ? moveToFree : fs.promises.rename
-      await this.#job.directories.in(this.#staging.homeOf(step).home, (from) =>
-        move(from.at(this.#staging.pathOf(step)), directory.at(name)),
+      await this.#job.directories.in(this.#staging.homeOf(step).home, (home) =>
+        this.#withStaged(home, step, (staged) => move(staged, directory.at(name))),
       )
     } catch (error) {
       if (errnoName(error) === 'ENOENT') throw disturbed(shownPath(this.#job, entry.path), error)
@@ -213,42 +214,53 @@ export class Commit {
     const path = directory.at(step.below)
     // A user other than root can only move a directory that is writable.
     const isReadOnly = old.kind === 'directory' && (old.mode & 0o200) === 0 && isOwn(old)
-    const setMode = (mode: number): Promise<void> => closing(directory.child(step.below), (one) => fs.promises.chmod(one.at(''), mode))
-    if (isReadOnly) await setMode(old.mode | 0o200)
+    if (isReadOnly) await setMode(directory, step.below, old.mode | 0o200)
     try {
-      if (!(await exchange(directory.at(this.#staging.pathOf(step)), path))) await this.#renameTwice(directory, step, old)
+      await this.#withStaged(directory, step, async (staged) => {
+        if (!(await exchange(staged, path))) await this.#renameTwice(directory, step, staged, old)
+      })
     } catch (error) {
-      if (isReadOnly) await setMode(old.mode).catch(() => undefined) // the original error is more useful
+      if (isReadOnly) await setMode(directory, step.below, old.mode).catch(() => undefined) // the original error is more useful
       throw error
     }
   }
 
+  /** Runs `work` with the path of a staged entry. Another user may have put a link in the place of its stage. */
+  async #withStaged(home: Directory, step: Step, work: (staged: NativePath) => Promise<void>): Promise<void> {
+    const [stage, name] = splitPath(this.#staging.pathOf(step))
+    const opening = home.child(stage).catch((error: unknown) => {
+      throw isGone(error) ? disturbed(shownPath(this.#job, step.entry.path), error) : error
+    })
+    await closing(opening, (directory) => work(directory.at(name)))
+  }
+
   /** Replaces an entry by two renames, on a file system that cannot exchange two names atomically. The name is missing for a moment. */
-  async #renameTwice(directory: Directory, step: Step, old: Look): Promise<void> {
+  async #renameTwice(directory: Directory, step: Step, staged: NativePath, old: Look): Promise<void> {
     const { entry, home, below: name } = step
-    const [staged, path] = [directory.at(this.#staging.pathOf(step)), directory.at(name)]
-    const aside = directory.at(join(await this.#staging.stages.openOld(home, directory), name))
-    try {
-      await fs.promises.rename(path, aside)
-    } catch (error) {
-      if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
-      // A directory of a lower layer of an overlay file system cannot be renamed.
-      this.#hasChanged = true
-      await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name)))
-      return fs.promises.rename(staged, path)
-    }
-    try {
-      await fs.promises.rename(staged, path)
-    } catch (error) {
-      await fs.promises.rename(aside, path)
-      throw errnoName(error) === 'ENOENT' ? disturbed(shownPath(this.#job, entry.path), error) : error
-    }
+    const path = directory.at(name)
+    await closing(directory.child(await this.#staging.stages.openOld(home, directory)), async (aside) => {
+      try {
+        await fs.promises.rename(path, aside.at(name))
+      } catch (error) {
+        if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
+        // A directory of a lower layer of an overlay file system cannot be renamed.
+        this.#hasChanged = true
+        await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name)))
+        return fs.promises.rename(staged, path)
+      }
+      try {
+        await fs.promises.rename(staged, path)
+      } catch (error) {
+        await fs.promises.rename(aside.at(name), path)
+        throw errnoName(error) === 'ENOENT' ? disturbed(shownPath(this.#job, entry.path), error) : error
+      }
+    })
   }
 
   /** Overwrites a file in place, because it cannot be replaced. */
   async #fill(directory: Directory, step: Step): Promise<void> {
-    const { entry, offset, below: name } = step
-    await closing(fs.promises.open(directory.at(name), O_RDWR | O_NOFOLLOW | O_NONBLOCK), (handle) =>
+    const { entry, offset } = step
+    await closing(this.#openFound(directory, step, O_RDWR), (handle) =>
       writeSynced(handle, this.#job, async (copy) => {
         await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
         this.#hasChanged = true
@@ -268,13 +280,24 @@ export class Commit {
       setOwnerOfLink(path, step.rights)
       if (wantedUs !== undefined) setTimeAt(path, wantedUs)
     } else {
-      await closing(fs.promises.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+      await closing(this.#openFound(directory, step, O_RDONLY), async (handle) => {
         this.#give(handle.fd, step)
         if (kind === 'file' && wantedUs !== undefined) setTime(handle.fd, wantedUs)
         await handle.sync()
       })
     }
     this.#hasChanged = true
+  }
+
+  /** Opens an entry that is changed in place. A hard link to another user's file may have taken its name since the plan. */
+  async #openFound(directory: Directory, { entry, below, found }: Step, flags: number): Promise<fs.promises.FileHandle> {
+    const handle = await fs.promises.open(directory.at(below), flags | O_NOFOLLOW | O_NONBLOCK)
+    const now = lookOf(await handle.stat({ bigint: true }))
+    // Some file systems renumber their inodes. There the owner, the number of names and the mtime tell the file.
+    const isAlike = now.inode === found?.inode || (now.uid === found?.uid && now.links === found.links && now.mtimeNs === found.mtimeNs)
+    if (now.kind === entry.kind && (now.kind === 'directory' || isAlike)) return handle
+    await handle.close()
+    throw disturbed(shownPath(this.#job, entry.path))
   }
 
   #give(fd: number, { entry, rights }: Step): void {
@@ -361,6 +384,10 @@ export class Commit {
   #look({ home, below }: Step): Promise<Stamp | undefined> {
     return this.#job.directories.in(home, (directory) => lookAt(directory.at(below)))
   }
+}
+
+function setMode(parent: Directory, name: string, mode: number): Promise<void> {
+  return closing(parent.child(name), (directory) => fs.promises.chmod(directory.at(''), mode))
 }
 
 /** Moves a file to a name that must be free. Unlike rename(2), link(2) fails if the name was taken in the meantime. */

@@ -6,10 +6,11 @@
  * delivery wrote, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
  * replaced, because they were put there on purpose. They are followed if they stay below the roots, and refused otherwise.
  * Links in a release are never followed: the release's own output replaces them, and any other output is refused.
- * An entry that another user may have planted in a directory like /tmp is refused.
+ * An entry that another user may have planted in a directory like /tmp is refused. Root replaces another user's link, unless it leads to
+ * that user's own files.
  */
 import * as fs from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import { closing } from '../disk/closing.ts'
 import { IN_DOUBT, MIN_BATCH_ENTRIES, REPLACEABLE } from '../disk/file-batches.ts'
 import { checksumIfEqual } from '../file-bytes.ts'
@@ -22,12 +23,14 @@ import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import { nativePath } from '../native-path.ts'
 import { forEachOf, isTurnDue } from '../parallel.ts'
+import { checkOwner } from './handed-over.ts'
 import { inspectFiles } from './inspection.ts'
 import type { PlannedEntry } from './planned-entries.ts'
 import {
   asFound,
   checkMayReplace,
   holdsOwnFiles,
+  isWholeSource,
   keepDirectory,
   keepLink,
   keptWith,
@@ -42,8 +45,8 @@ import { lookAtEntries } from './unchanged.ts'
 import { findStaying, type MayGo } from '../removal.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { STICKY, unlinkingIn } from '../disk/permissions.ts'
-import { checkNotPlanted, trustedRealPath } from '../disk/planted.ts'
-import { checkNoReleaseLink, MAX_LINKS } from '../release-links.ts'
+import { isToBeReplaced, linkIn, trustedRealPath } from '../disk/planted.ts'
+import { checkNoReleaseLink } from '../release-links.ts'
 import { isExcluded, isSpared } from '../spared.ts'
 import { findOneName, foldedPath } from '../spelling.ts'
 
@@ -163,8 +166,8 @@ async function planOne(job: Job, planned: PlannedEntry, directory: Directory, pl
   checkMayReplace(job, planned, path, found, known.length > 0)
   const target = found.kind === 'symlink' ? await readLink(directory.at(name)) : undefined
   const ours = findDelivered(known, found, target)
-  // The record cannot tell a delivered directory from one that was created again under its name.
-  if (found.uid !== job.rights.uid && (ours === undefined || found.kind === 'directory')) await checkNotPlanted(path, found.uid)
+  // A directory's line in the record would also match one that was created again under its name.
+  if (ours === undefined || found.kind === 'directory') await checkOwner(job, path, found.uid)
   if (found.kind === 'symlink' && entry.kind !== 'symlink' && ours === undefined) {
     const behind = await behindLink(job, planned, directory, name)
     if (behind !== undefined) return behind
@@ -257,14 +260,20 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
   const { entry } = planned
   const path = join(directory.real, name)
   if (entry.path === '' || job.isRelease) return undefined
+  const link = await linkIn(directory, name)
+  // One of several sources is treated as if it were sent alone, with the link as its destination.
+  const isWhole = isWholeSource(job, entry.path)
+  if (link === undefined || (!isWhole && (await isToBeReplaced(path, link)))) return undefined
   const end = await followLinks(directory, name, job.roots, entry.kind === 'directory').catch(async (error: unknown) => {
     // A link that loops within the destination cannot lead out of it, so it is simply replaced.
-    const isInside = isWithin(shownPath(job, ''), resolve(directory.real, await readLink(directory.at(name))))
+    const isInside = isWithin(shownPath(job, ''), resolve(directory.real, link.target))
     if (errnoName(error) !== 'ELOOP' || !isInside) throw error
   })
   if (end === undefined) return undefined
   try {
-    if (isWithin(shownPath(job, ''), join(end.directory.real, end.name))) return undefined
+    const top = shownPath(job, '')
+    const target = join(end.directory.real, end.name)
+    if (isWithin(top, target) && (!isWhole || job.entries.find(relative(top, target)) !== undefined)) return undefined
     await checkNoReleaseLink(directory.real, name)
     if (entry.kind === 'file') {
       const place = { home: end.directory.real, below: end.name }
@@ -273,7 +282,7 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
       return await planFile(job, planned, end.directory, place, end.found, job.before?.entries.get(entry.path) ?? [])
     }
     if (end.found?.kind !== 'directory') throw notWritable(path, 'there is a link that leads to no directory')
-    job.directories.follow(pathIn(job, entry.path))
+    job.directories.follow(pathIn(job, entry.path), join(end.directory.real, end.name))
     const place = { home: '', below: '' } // never used: the directory exists and stays as it is
     return { ...makeNew(job, planned, place, end.found), action: 'keep', rights: asFound(end.found), record: { kind: 'entered', mode: 0 } }
   } finally {
@@ -291,21 +300,14 @@ export async function followLinks(
   roots: Roots,
   mayBeRoot: boolean = false,
 ): Promise<{ directory: Directory; name: string; found: Look | undefined }> {
-  let directory = await Directory.open(start.textAt(''))
-  let name = startName
+  const given = join(start.real, startName)
+  const found = await lookAt(start.at(startName))
+  if (found?.kind !== 'symlink') return { directory: await Directory.open(start.textAt('')), name: startName, found }
+  const path = await trustedRealPath(given)
+  const directory = await about(path, () => Directory.openReal(dirname(path)))
   try {
-    for (let links = 0; links < MAX_LINKS; links++) {
-      const found = await lookAt(directory.at(name))
-      if (found?.kind !== 'symlink') return { directory, name, found }
-      await checkNotPlanted(join(directory.real, name), found.uid)
-      const path = resolve(directory.real, await readLink(directory.at(name)))
-      const next = await about(path, async () => Directory.open(await trustedRealPath(dirname(path))))
-      await directory.close()
-      directory = next
-      name = splitPath(path)[1]
-      roots.check(mayBeRoot ? join(directory.real, name) : directory.real, join(start.real, startName))
-    }
-    throw Object.assign(new Error('too many links'), { code: 'ELOOP', syscall: 'open' })
+    roots.check(mayBeRoot ? path : directory.real, given)
+    return { directory, name: basename(path), found: await lookAt(directory.at(basename(path))) }
   } catch (error) {
     await directory.close()
     throw error

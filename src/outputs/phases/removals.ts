@@ -7,6 +7,7 @@ import type { DeliveredEntry } from '../delivered.ts'
 import { namesIn, type Directory } from '../disk/directory.ts'
 import { lookAt, type Look } from '../disk/look.ts'
 import { unlinkingIn, type MayUnlink } from '../disk/permissions.ts'
+import { trustedRealPath } from '../disk/planted.ts'
 import { about, errnoName, goneOrThrow } from '../failures.ts'
 import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
@@ -185,8 +186,13 @@ class RemovalSearch {
     for (const [path, entries] of this.#unmet) {
       if (!entries.some(({ kind }) => kind === 'entered')) continue
       const link = pathIn(this.#job, path)
-      const isOfRelease = await directories.in(splitPath(link)[0], ({ real }) => isInRelease(real)).catch(goneOrThrow)
-      if (isOfRelease === false) directories.follow(link)
+      const [home, name] = splitPath(link)
+      const follow = async ({ real }: Directory): Promise<void> => {
+        // Files behind a link that may not be followed any more count as gone.
+        const end = await trustedRealPath(join(real, name)).catch(() => undefined)
+        if (end !== undefined && !(await isInRelease(real))) directories.follow(link, end)
+      }
+      await directories.in(home, follow).catch(goneOrThrow)
     }
   }
 

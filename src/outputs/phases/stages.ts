@@ -9,6 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
+import { closing } from '../disk/closing.ts'
 import type { Directory } from '../disk/directory.ts'
 import type { Base } from '../disk/directory.ts'
 import { DiskSyncs } from '../disk/disk-sync.ts'
@@ -17,7 +18,6 @@ import { lookAt } from '../disk/look.ts'
 import { Mounts } from '../disk/mounts.ts'
 import { about, disturbed, errnoName, goneOrThrow, isGone, NOT_TO_THEM, notWritable } from '../failures.ts'
 import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
-import type { NativePath } from '../native-path.ts'
 import { forEachOf } from '../parallel.ts'
 import { remove } from '../removal.ts'
 import { inBatches, inBatchesOr } from './step-batches.ts'
@@ -96,7 +96,7 @@ export class Stages {
       job.directories.in(step.home, (directory) =>
         about(shownPath(job, step.entry.path), async () => {
           await this.#make(directory, this.#byHome.get(step.home)!)
-          if (isFirstOfDisk) await this.#tryOwner(directory.at(this.nameIn(step.home)))
+          if (isFirstOfDisk) await this.#tryOwner(directory, this.nameIn(step.home))
         }),
       )
     // The first stage of each disk is made in the thread pool, where a disk that hangs stops nothing else.
@@ -230,13 +230,15 @@ export class Stages {
   }
 
   /** Fails before anything is written if this user cannot set the ordered owner. */
-  async #tryOwner(path: NativePath): Promise<void> {
+  async #tryOwner(home: Directory, name: string): Promise<void> {
     const { uid, gid } = this.#job.rights
     if (uid === undefined && gid === undefined) return
     try {
-      const before = await fs.promises.lstat(path)
-      await fs.promises.lchown(path, uid ?? before.uid, gid ?? before.gid)
-      await fs.promises.lchown(path, before.uid, before.gid)
+      await closing(home.child(name), async (stage) => {
+        const before = await fs.promises.stat(stage.at(''))
+        await fs.promises.chown(stage.at(''), uid ?? before.uid, gid ?? before.gid)
+        await fs.promises.chown(stage.at(''), before.uid, before.gid)
+      })
     } catch (error) {
       if (isGone(error)) throw disturbed(shownPath(this.#job, ''), error)
       if (errnoName(error) !== 'EPERM') throw error

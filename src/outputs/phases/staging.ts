@@ -21,7 +21,7 @@ import { Looks } from '../disk/looks.ts'
 import { createEntryInPool, finishEntry } from '../disk/new-entry.ts'
 import type { Rights } from '../disk/rights.ts'
 import { canShareBlocks } from '../disk/shared-blocks.ts'
-import { disturbed, errnoName, isGone, notWritable, OutputFailure, whyNot } from '../failures.ts'
+import { disturbed, errnoName, goneOrThrow, isGone, notWritable, OutputFailure, whyNot } from '../failures.ts'
 import { checksumOf, cloneIfEqual, writeNew, writeSynced } from '../file-bytes.ts'
 import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import type { NativePath } from '../native-path.ts'
@@ -32,7 +32,7 @@ import { sizeOf, withInner } from './inner-steps.ts'
 import { Stages } from './stages.ts'
 import { gather, GROUP_BYTES, groupsOf, inBatches, listFiles, MAX_BATCHED_FILE_BYTES, type StepPlace } from './step-batches.ts'
 
-const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 const FILES_AT_A_TIME = 16
 const GROUPS_AT_A_TIME = 2
 /** Fewer files are written by one thread, because starting a second one costs about as much CPU as writing a thousand. */
@@ -175,8 +175,8 @@ export class Staging {
 
   /** Calls `work` with an empty file that has inherited the attributes of the step's directory. Returns false if none can be made. */
   async withModel(step: Step, work: (model: NativePath) => Promise<boolean>): Promise<boolean> {
-    return this.#job.directories.in(step.home, async (directory) => {
-      const path = directory.at(this.#firstPathOf(step))
+    return this.#within(step, this.#firstPathOf(step), async (directory, name) => {
+      const path = directory.at(name)
       const handle = await fs.promises.open(path, 'wx', 0o600).catch(() => undefined) // writing the real file will report the error
       if (handle === undefined) return false
       await handle.close()
@@ -185,17 +185,19 @@ export class Staging {
       } finally {
         await fs.promises.rm(path, { force: true })
       }
-    })
+    }).catch(falseIfGone)
   }
 
   /** Asks the source to create the file as a reflink of its own copy. Returns false, and leaves no file, if that is not possible. */
   async cloneFile(step: Step): Promise<boolean> {
     const path = this.#firstPathOf(step)
-    const isCloned = await this.#job.directories.in(step.home, (directory) => this.#job.source.cloneTo(directory.textAt(path)))
+    const isCloned = await this.#within(step, path, (directory, name) => this.#job.source.cloneTo(directory.textAt(name))).catch(
+      falseIfGone,
+    )
     if (!isCloned) return false
-    await this.#in(step, path, (at, home) =>
-      closing(fs.promises.open(at, 'r+'), async (handle) => {
-        finishFile(this.#job, step, handle.fd, home)
+    await this.#in(step, path, (at) =>
+      closing(fs.promises.open(at, O_RDWR | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+        await this.#job.directories.in(step.home, async (home) => finishFile(this.#job, step, handle.fd, home))
         await handle.sync()
         this.stamps.set(step.index, await handle.stat({ bigint: true }))
       }),
@@ -384,12 +386,15 @@ export class Staging {
   }
 
   /** Runs `work` with a path below the directory that holds the step's stage. */
-  #in<T>(step: Step, path: string, work: (path: NativePath, home: Directory) => Promise<T>): Promise<T> {
-    return this.#job.directories
-      .in(this.homeOf(step).home, (directory) => work(directory.at(path), directory))
-      .catch(async (error: unknown) => {
-        throw await this.#explained(step, error)
-      })
+  #in<T>(step: Step, path: string, work: (path: NativePath) => Promise<T>): Promise<T> {
+    return this.#within(step, path, (directory, name) => work(directory.at(name))).catch(async (error: unknown) => {
+      throw await this.#explained(step, error)
+    })
+  }
+
+  /** Another user may put a link in the place of a stage, so no link is followed on the way to a staged entry. */
+  #within<T>(step: Step, path: string, work: (directory: Directory, name: string) => Promise<T>): Promise<T> {
+    return this.#job.directories.in(this.homeOf(step).home, (home) => home.within(path, work))
   }
 
   /**
@@ -401,9 +406,11 @@ export class Staging {
     if (errno === undefined || error instanceof OutputFailure) return error
     // Some file systems answer ENOENT to a name that they do not allow. The file or directory that the call needed is then still there.
     const needed = step.entry.kind === 'file' ? this.#firstPathOf(step) : dirname(this.#firstPathOf(step))
-    const isThere = (): Promise<unknown> =>
-      this.#job.directories.in(this.homeOf(step).home, (home) => lookAt(home.at(needed))).catch(() => undefined)
-    if (isGone(error) && (await isThere()) === undefined) return disturbed(shown, error)
+    const isThere = (): Promise<boolean> =>
+      this.#within(step, needed, async (directory, name) => ((await lookAt(directory.at(name)))?.kind ?? 'symlink') !== 'symlink').catch(
+        () => false,
+      )
+    if (isGone(error) && !(await isThere())) return disturbed(shown, error)
     const reason = whyNot(errno, step.entry.kind)
     return reason === undefined ? OutputFailure.at(shown, error) : notWritable(shown, reason, error)
   }
@@ -418,6 +425,12 @@ export function finishFile({ placing }: Job, step: Step, fd: number, home: Direc
   const ordered = placing.times === true ? step.entry.modifiedAtUs : undefined
   const modifiedAtUs = ordered ?? (step.action === 'make' ? Date.now() * 1000 : undefined)
   finishEntry(fd, { rights: step.rights, replaces: isReplacing(step) ? home.at(step.below) : undefined, modifiedAtUs })
+}
+
+/** For the short cuts of a single file. If its stage is gone, writing the file reports that. */
+function falseIfGone(error: unknown): false {
+  goneOrThrow(error)
+  return false
 }
 
 function isReplacing({ action, found, entry }: Step): boolean {

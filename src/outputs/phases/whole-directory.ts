@@ -11,6 +11,7 @@ import { notWritable } from '../failures.ts'
 import { shownPath, type Job, type OldDirectory, type Step } from '../job.ts'
 import { findStaying } from '../removal.ts'
 import { mayGoWith } from './entry-steps.ts'
+import { checkOwner } from './handed-over.ts'
 import { makeNew, rightsOver, type Place } from './step-rules.ts'
 import type { PlannedEntry } from './planned-entries.ts'
 import { lookAtEntries } from './unchanged.ts'
@@ -61,6 +62,8 @@ export async function planWhole(job: Job): Promise<Step[]> {
   const place = { home: '', below: name }
   const top = stepOverOld(job, entries.at(0), place)
   if (top?.found?.kind !== 'directory') throw notWritable(path, 'another program has just removed or replaced it')
+  // The new entries get the owners of the old ones.
+  if (job.old?.hasOwnFiles !== true) await checkOwner(job, path, top.found.uid)
   checkUnmounted(path, job.mounts)
   const mayGo = mayGoWith({ ...job, placing: { ...job.placing, delete: true, spare: [] } }, '', path)
   const staying = await findStaying(parent, name, top.found, mayGo)

@@ -58,7 +58,11 @@ test("a colleague's link `shared` is followed only to a directory that the group
   await bed.stage('v1')
   const content = { write: bed.writer(versionOf('v1')), samples: async function* () {} }
   const ready = (): Promise<unknown> => bed.releases.ready(bed.place, bed.order('v1', { shared: ['version'] }), content)
+  await assert.rejects(ready(), /link of the user 4322/)
+  // A login other than root has a rule of its own.
+  const effective = t.mock.method(process as { geteuid(): number }, 'geteuid', () => COLLEAGUE + 1)
   await assert.rejects(ready(), /another user has made it/)
+  effective.mock.restore()
   assert.deepEqual(fs.readdirSync(target), [])
   fs.chmodSync(target, 0o770)
   await ready()

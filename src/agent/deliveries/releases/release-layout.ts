@@ -8,7 +8,7 @@
  *     DEST/.polycast-releases.json    the history
  *
  * DEST is opened once and checked against the roots. All writes and removals go through the opened directory and follow no link, so a
- * link that somebody swaps in leads them nowhere. Only `shared` may be a link, to a directory below the roots.
+ * link that somebody swaps in leads them nowhere. Only `shared` may be a link, to a directory below the roots (outputs/disk/planted.ts).
  *
  * Over ssh, the logins of one group may share DEST (docs/specs/23-ssh.md §7). The group can then read the history, and add to the folders
  * at the top. A release's own folder keeps the rights of its source, so it stays its login's alone.
@@ -17,11 +17,12 @@ import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { DestinationLock, lockNameOf } from '../../../outputs/locks/destination-lock.ts'
 import { closing } from '../../../outputs/disk/closing.ts'
-import { Directory, isWithin, namesIn, O_PATH, readLink, Roots } from '../../../outputs/disk/directory.ts'
-import { lookAt } from '../../../outputs/disk/look.ts'
+import { Directory, isWithin, namesIn, O_PATH, Roots } from '../../../outputs/disk/directory.ts'
+import { lookAt, lookOf, type Look } from '../../../outputs/disk/look.ts'
 import { Mounts } from '../../../outputs/disk/mounts.ts'
 import { createParent } from '../../../outputs/disk/new-entry.ts'
-import { NO_LINKS, notWritable, whyNot } from '../../../outputs/failures.ts'
+import { isGuarded, linkIn, mayFollow, openTrusted, type Link } from '../../../outputs/disk/planted.ts'
+import { goneOrThrow, NO_LINKS, notWritable, OutputFailure, whyNot } from '../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
 import type { LockOwner } from '../../../outputs/placing.ts'
 import { CURRENT, HISTORY, RELEASES } from '../../../outputs/release-links.ts'
@@ -34,7 +35,7 @@ import { errnoOf, explainError } from '../../base/errno.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
 import { textOf } from '../../base/files/text-file.ts'
 import { emptyHistory, historySchema } from './history.ts'
-import type { History } from './history.ts'
+import type { History, Switch } from './history.ts'
 
 export const SHARED = 'shared'
 /** The new link, until it is renamed. */
@@ -113,11 +114,11 @@ export class Layout {
     try {
       const handle = await fs.promises.open(this.#dest.at(HISTORY), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
       try {
-        const stats = await handle.stat()
-        if (!stats.isFile() || stats.size > MAX_HISTORY_BYTES) throw new Error('it is not a small file')
+        const file = lookOf(await handle.stat({ bigint: true }))
+        if (file.kind !== 'file' || file.bytes > MAX_HISTORY_BYTES) throw new Error('it is not a small file')
         const history = historySchema.acceptJson(Buffer.from(textOf(await handle.readFile())))
         if (history === undefined) throw new Error('it is damaged, or a later version of Polycast wrote it')
-        return history
+        return await this.#withoutStrayLinks(history, file)
       } finally {
         await handle.close()
       }
@@ -158,9 +159,29 @@ export class Layout {
     )
   }
 
-  /** The text of the link `current`, or undefined if it is missing or not a link. */
+  /** The text of the link `current`. Undefined if it is missing, not a link, or one that root may not go back to. */
   async link(): Promise<string | undefined> {
-    return (await lookAt(this.#dest.at(CURRENT)))?.kind === 'symlink' ? readLink(this.#dest.at(CURRENT)) : undefined
+    const link = await linkIn(this.#dest, CURRENT)
+    return link !== undefined && (await this.#mayReturnTo(link)) ? link.target : undefined
+  }
+
+  /** A rollback makes an earlier link again as root's own, and runs a hook where it leads. So another user must not choose that place. */
+  async #mayReturnTo(link: Link): Promise<boolean> {
+    if (!isGuarded(this.path)) return true
+    // The meaning of a `..` that follows a name changes when that name becomes a link.
+    if (link.uid !== 0 && /[^/]\/+\.\.(\/|$)/.test(link.target.replace(/^(\.\.?\/+)+/, ''))) return false
+    return this.folderOf(link.target) !== undefined || mayFollow(join(this.path, CURRENT), link)
+  }
+
+  /** The links in a history that another user owns are that user's. A switch loses those that root may not follow. */
+  async #withoutStrayLinks(history: History, file: Look): Promise<History> {
+    if (file.uid === 0) return history
+    const switches: Switch[] = []
+    for (const one of history.switches) {
+      const isFromKept = one.from === undefined || (await this.#mayReturnTo({ ...file, target: one.from }))
+      if (await this.#mayReturnTo({ ...file, target: one.to })) switches.push(isFromKept ? one : { ...one, from: undefined })
+    }
+    return { ...history, switches }
   }
 
   /** Replaces `current` in one step, durably; without a text the link is removed. */
@@ -283,8 +304,26 @@ export class Layout {
     const real = await realPath(this.#dest.textAt(SHARED)).catch(() => undefined)
     const again = await lookAt(this.#dest.at(SHARED))
     if (link?.kind !== 'symlink' || real !== target.real || again?.inode !== link.inode || again.ctimeNs !== link.ctimeNs) return true
-    const { uid, gid, mode } = await fs.promises.stat(target.at('.'))
-    return ![0, process.getuid?.(), uid].includes(link.uid) && (gid !== this.#group || (mode & 0o020) === 0)
+    const { uid } = await fs.promises.stat(target.at('.'))
+    return ![0, process.getuid?.(), uid].includes(link.uid) && !(await this.#mayGroupWrite(target))
+  }
+
+  /** Refuses a link `shared` that root may not follow, even if nothing is written there. Its hooks would follow the release's links. */
+  async checkSharedLink(): Promise<void> {
+    if (isGuarded(this.path)) await closing(this.#openShared(), () => Promise.resolve()).catch(goneOrThrow)
+  }
+
+  /** Where a group shares DEST, a directory that the group may write counts as the own one of each of its users. */
+  async #openShared(): Promise<Directory> {
+    const shared = await Directory.open(this.#dest.textAt(SHARED))
+    if (!isGuarded(this.path) || (await this.#mayGroupWrite(shared))) return shared
+    await shared.close()
+    return openTrusted(join(this.path, SHARED))
+  }
+
+  async #mayGroupWrite(directory: Directory): Promise<boolean> {
+    const { gid, mode } = await fs.promises.stat(directory.at('.'))
+    return gid === this.#group && (mode & 0o020) !== 0
   }
 
   async #followShared(): Promise<Directory> {
@@ -297,7 +336,8 @@ export class Layout {
         variant: 'shared-link',
       })
     const roots = await Roots.find(this.#roots)
-    const shared = await this.#dest.linked(SHARED).catch((error: unknown) => {
+    const shared = await this.#openShared().catch((error: unknown) => {
+      if (error instanceof OutputFailure) throw error
       throw refusal(`it leads to no directory (${explainError(error)})`)
     })
     const { real } = shared
@@ -322,7 +362,7 @@ export class Layout {
 const NOUNS = { file: 'a file', directory: 'a directory', symlink: 'a symbolic link', other: 'a device, pipe or socket' } as const
 
 async function inParent<T>(path: string, roots: readonly string[], work: (parent: Directory, name: string) => Promise<T>): Promise<T> {
-  return closing(Directory.open(dirname(path)), async (parent) => {
+  return closing(openTrusted(dirname(path)), async (parent) => {
     const allowed = await Roots.find(roots)
     allowed.check(parent.real, path)
     return work(parent, basename(path))

@@ -262,3 +262,47 @@ test("when shared is on another file system, delivered files are copied there an
   assert.equal((await release(bed, 'four', 'v3', ['storage/'])).warnings, undefined)
   assert.equal(read(bed.at('current/storage/shop.db')), 'all orders')
 })
+
+const AS_ROOT = { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' }
+
+function plant(path: string, target: string): void {
+  fs.rmSync(path, { recursive: true, force: true })
+  fs.symlinkSync(target, path)
+  fs.lchownSync(path, 4321, 4321)
+}
+
+test("root follows another user's link in the place of shared only to that user's own directory", AS_ROOT, async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'd1', 'v1')
+  const data = bed.at('../data')
+  fs.mkdirSync(data)
+  plant(bed.at('shared'), data)
+  await assert.rejects(release(bed, 'd2', 'v2', ['storage']), { code: 'dest-not-writable', message: /link of the user 4321/ })
+  assert.deepEqual(fs.readdirSync(data), [])
+  fs.chownSync(data, 4321, 4321)
+  await release(bed, 'd3', 'v2', ['storage'])
+  assert.deepEqual(fs.readdirSync(data), ['storage'])
+})
+
+test("another user's link or history leads neither root's hooks nor its link current to a foreign folder", AS_ROOT, async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  const [foreign, history] = [bed.at('../etc'), bed.at('.polycast-releases.json')]
+  fs.mkdirSync(foreign)
+  await bed.deliver('v1')
+  plant(bed.at('current'), foreign)
+  await bed.deliver('bad')
+  assert.equal(fs.existsSync(bed.at('current')), false)
+
+  await bed.deliver('v2')
+  await bed.deliver('v3')
+  fs.writeFileSync(history, read(history).replaceAll(`"from": "releases/${basename(bed.folderOf('v2'))}"`, `"from": "${foreign}"`))
+  fs.chownSync(history, 4321, 4321)
+  await assert.rejects(bed.undo('v3'), { code: 'undo-impossible' })
+
+  plant(bed.folderOf('v3'), foreign)
+  assert.equal((await bed.deliver('bad again')).rollbackHook?.problem?.includes('link of the user 4321'), true)
+  assert.deepEqual(
+    bed.calls.filter(({ action }) => action !== 'deliver'),
+    [],
+  )
+})

@@ -64,6 +64,7 @@ export async function checkShared(dest: string, paths: readonly string[], entrie
 /** Returns a warning if the running release has files of its own that stay unshared. Errors: shared-path-missing, release-in-the-way. */
 export async function linkShared(linkParts: LinkParts, folder: string, paths: readonly string[]): Promise<string[]> {
   const { layout } = linkParts
+  if (paths.length > 0) await layout.checkSharedLink()
   const unshared = new Set<string>()
   const running = await layout.folderInUse()
   for (const given of paths) {
@@ -141,7 +142,7 @@ async function provide(linkParts: LinkParts, running: string | undefined, staged
   if (entries.length === 0 && given === path) throw missing(layout.path, path, NOT_IN_RELEASE)
   const copied = entries.length > 0 ? entries : [{ kind: 'directory', mode: 0o755, path } as const]
   await inShared(staged, async (shared) => {
-    await removeTree(shared.at(UNFINISHED))
+    await removeTree(shared, UNFINISHED)
     for (const entry of copied) await copy(shared, join(UNFINISHED, relative(path, entry.path)), entry, rights)
     await fs.promises.rename(shared.at(UNFINISHED), shared.at(basename(path)))
   })
@@ -234,7 +235,7 @@ async function keepOwnFiles(linkParts: LinkParts, running: string, top: string):
 
 /** Copies a file or a directory with its owners and permissions. It gets its name when it is whole. */
 async function copyOver(from: Directory, to: Directory, name: string): Promise<void> {
-  await removeTree(to.at(UNFINISHED))
+  await removeTree(to, UNFINISHED)
   await copyEntry(from, name, to, UNFINISHED)
   await fs.promises.rename(to.at(UNFINISHED), to.at(name))
 }
@@ -278,11 +279,13 @@ async function copy(
 ): Promise<void> {
   const rights = rightsFor(ordered, kind === 'file' ? kind : 'directory', mode, undefined)
   const entry = { kind, target, rights: kind === 'file' ? rights : { ...rights, mode: rights.mode | 0o700 } }
-  await createEntryInPool(directory.at(path), entry, async (handle, finish) => {
-    if (kind === 'file') for await (const piece of pieces ?? []) await handle.writeFile(piece)
-    finish()
-    await handle.sync()
-  })
+  await directory.within(path, (parent, name) =>
+    createEntryInPool(parent.at(name), entry, async (handle, finish) => {
+      if (kind === 'file') for await (const piece of pieces ?? []) await handle.writeFile(piece)
+      finish()
+      await handle.sync()
+    }),
+  )
 }
 
 async function link({ layout, rights }: LinkParts, folder: string, path: string): Promise<void> {

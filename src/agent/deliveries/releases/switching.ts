@@ -4,8 +4,12 @@
  *
  * After a crash the history and the link together say which step comes next.
  */
+import type { Directory } from '../../../outputs/disk/directory.ts'
+import { isGuarded, openTrusted } from '../../../outputs/disk/planted.ts'
+import { OutputFailure } from '../../../outputs/failures.ts'
 import { LockLost } from '../../../outputs/locks/destination-lock.ts'
 import { explainError } from '../../base/errno.ts'
+import { wordedFailure } from '../../base/output-failure.ts'
 import { addSwitch, markUndone, unfinishedOf, unstage, type Folder } from './history.ts'
 import type { Switch } from './history.ts'
 import type { HookCall } from './hooks.ts'
@@ -88,15 +92,26 @@ export async function runHook(
   if (interruptions >= MAX_INTERRUPTIONS)
     return { name, output: '', durationMs: 0, problem: `was cut off ${interruptions} times by the end of the agent` }
   const contentId = contentAt(workspace, link)
-  return hooks.run(name, {
+  const path = layout.pathOf(link)
+  const call: HookCall = {
     deliveryId,
     action,
     isRelease: true,
     dest: layout.path,
-    path: layout.pathOf(link),
+    path,
     ...(previous === undefined ? {} : { previousPath: layout.pathOf(previous) }),
     ...(contentId === undefined ? {} : { contentId }),
-  })
+  }
+  if (!isGuarded(path)) return hooks.run(name, call)
+  // The owner of the destination can put a link in the place of the folder, so root's hook starts in one that is held open.
+  let folder: Directory
+  try {
+    folder = await openTrusted(path)
+  } catch (error) {
+    const reason = error instanceof OutputFailure ? wordedFailure(error, path).message.replace(/\.$/, '') : explainError(error)
+    return { name, output: '', durationMs: 0, problem: `could not be started in ${path}: ${reason}` }
+  }
+  return hooks.run(name, { ...call, directory: folder.textAt('') }).finally(() => folder.close())
 }
 
 async function end(workspace: Workspace, open: Switch, state: 'done' | 'rolled-back'): Promise<void> {

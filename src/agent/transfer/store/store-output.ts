@@ -3,10 +3,12 @@
  * This module turns its failures into PolycastErrors, and removes the asides that a crash left next to a destination.
  */
 import * as fs from 'node:fs'
-import { basename, dirname, join } from 'node:path'
-import { namesIn, syncDirectory } from '../../../outputs/disk/directory.ts'
+import { basename, dirname } from 'node:path'
+import { closing } from '../../../outputs/disk/closing.ts'
+import { namesIn } from '../../../outputs/disk/directory.ts'
+import { openTrusted } from '../../../outputs/disk/planted.ts'
 import { EarlyStage, type ArrivingSource, type RoomForStages } from '../../../outputs/early-stage.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { nativePath, type NativePath } from '../../../outputs/native-path.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
 import { writeOutput as write, type OutputOptions, type Written } from '../../../outputs/output.ts'
 import type { OutputSource } from '../../../outputs/output-source.ts'
@@ -56,21 +58,27 @@ const MAX_STEM_BYTES = 197
 export async function clearAside(path: string): Promise<boolean> {
   const groups = ASIDE_NAME.exec(basename(path))?.groups
   if (groups === undefined) return true // not a name of ours: never touched
-  if (groups['old'] !== undefined && (await isThere(path))) {
-    const stem = groups['stem']?.slice(0, -1)
-    // A stem of this length may have been truncated, so the original name is unknown, and a person has to decide.
-    if (stem !== undefined && Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
-    const names = stem === undefined ? await namesIn(nativePath(path)) : [stem]
-    for (const name of names) {
-      const final = join(dirname(path), name)
-      if (!(await isThere(final))) await fs.promises.rename(nativePath(stem === undefined ? join(path, name) : path), nativePath(final))
-    }
-  }
   if (!(await isThere(path))) return true
-  const isRemoved = await removeTree(nativePath(path))
-  // The journal forgets the aside next, and another power cut must not bring it back.
-  await syncDirectory(nativePath(dirname(path)))
-  return isRemoved
+  return closing(openTrusted(dirname(path)), async (parent) => {
+    const aside = basename(path)
+    const stem = groups['stem']?.slice(0, -1)
+    const restore = async (from: NativePath, name: string): Promise<void> => {
+      if ((await lookAt(parent.at(name))) === undefined) await fs.promises.rename(from, parent.at(name))
+    }
+    if (groups['old'] !== undefined && stem !== undefined) {
+      // A stem of this length may have been truncated, so the original name is unknown, and a person has to decide.
+      if (Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
+      await restore(parent.at(aside), stem)
+    } else if (groups['old'] !== undefined && (await lookAt(parent.at(aside)))?.kind === 'directory') {
+      await closing(parent.child(aside), async (old) => {
+        for (const name of await namesIn(old.at('.'))) await restore(old.at(name), name)
+      })
+    }
+    const isRemoved = await removeTree(parent, aside)
+    // The journal forgets the aside next, and another power cut must not bring it back.
+    await parent.sync()
+    return isRemoved
+  })
 }
 
 async function isThere(path: string): Promise<boolean> {

@@ -10,8 +10,10 @@ import { checkKind } from '../../../outputs/early-checks.ts'
 import { NOT_TO_THEM, notWritable } from '../../../outputs/failures.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
 import { needsChange } from '../../../outputs/phases/adjusting.ts'
+import { replacesProgram, warningsOfCapabilities, warningsOfRelease } from '../../../outputs/phases/plan-warnings.ts'
 import type { PlannedEntry } from '../../../outputs/phases/planned-entries.ts'
 import * as rules from '../../../outputs/phases/step-rules.ts'
+import { releasesAbove } from '../../../outputs/release-links.ts'
 import { findUnnamed } from '../../../outputs/spared.ts'
 import { findRace } from './direct-races.ts'
 import { DirectRemovals, type Removal } from './direct-removals.ts'
@@ -32,6 +34,8 @@ export interface DirectPlan extends Record<'dropped' | 'excluded', Delivered['en
   readonly removals: readonly Removal[]
   /** Why another user could redirect the shell, if that runs as root and the plan changes something. It is worded to follow "because". */
   readonly race: string | undefined
+  /** Sentences for the receipt. A plan without changes has none. */
+  readonly warnings: readonly string[]
 }
 
 /** From `minFileBytes` on, hashing a file takes longer than the round trip in which its first `bytes` are compared. */
@@ -50,14 +54,25 @@ export async function planDirectly(shell: HostShell, destination: HostDestinatio
   const alike = await findAlike(files, source, destination.algorithm)
   // A source is read while the first hosts get it, so a host waits for the ids only if it may have some of the files.
   const rangeId = alike.size > 0 ? (await source.ids).rangeId : () => undefined
-  const terms = { name: files.name, rights, before, attributes, placing, mayReplace: true, isRelease: false, source: { id: '', rangeId } }
+  const terms = {
+    name: files.name,
+    rights,
+    before,
+    attributes,
+    placing,
+    umask: destination.user.umask,
+    mayReplace: true,
+    isRelease: false,
+    source: { id: '', rangeId },
+  }
   // Other tools than GNU's and BSD's set no fraction of a second.
   const planned = stat === 'gnu' || stat === 'bsd' ? source.planned : source.planned.map(inWholeSeconds)
   const planner = new Planner(terms, files, destination, removals)
   await planner.inspect(planned, source, alike)
   const plan = { terms, destination, files, steps: await planner.steps(planned), removals: removals.all(), ...unnamed }
   checkFeasible(plan)
-  return { ...plan, race: await findRace(plan) }
+  const isIdle = plan.removals.length === 0 && plan.steps.every((step) => step.action === 'keep' && !needsChange(terms, step))
+  return isIdle ? { ...plan, race: undefined, warnings: [] } : { ...plan, race: await findRace(plan), warnings: await findWarnings(plan) }
 }
 
 /** The fields of a record that come from a file's digest. */
@@ -158,14 +173,18 @@ class Planner {
     const ours = findDelivered(known, found, target)
     const isOthers = found.uid !== this.#destination.user.uid && found.uid !== terms.rights.uid
     if (isOthers && (ours === undefined || found.kind === 'directory')) await files.checkOwner(entry.path, found)
-    if (found.kind === 'symlink' && entry.kind !== 'symlink' && ours === undefined) throw new NeedsAgent(`${path} is a link of the host`)
+    const isOfHost = found.kind === 'symlink' && entry.kind !== 'symlink' && ours === undefined
+    if (isOfHost && (rules.isWholeSource(terms, entry.path) || !(await files.isToBeReplaced(entry.path))))
+      throw new NeedsAgent(`${path} is a link of the host`)
     if (found.kind === entry.kind) {
       if (found.kind === 'directory') return rules.keepDirectory(terms, planned, place, found, known)
       if (found.kind === 'file') return this.#overFile(this.#byRecord.get(planned.index)!, known.length > 0)
       if (target === entry.target) return rules.keepLink(terms, planned, place, found, ours)
     }
     const step = rules.makeInstead(terms, planned, place, found, known.length > 0 && ours === undefined)
-    const staying = step.isInTheWay ? this.#removals.displace(entry.path) : undefined
+    // BusyBox's mv follows the link that it is to replace, and fails at one that loops.
+    const isRemovedFirst = step.isInTheWay || (isOfHost && this.#destination.stat !== 'gnu')
+    const staying = isRemovedFirst ? this.#removals.displace(entry.path) : undefined
     if (staying !== undefined) throw rules.holdsOwnFiles(path, entry, files.shown(staying))
     return step
   }
@@ -182,7 +201,7 @@ class Planner {
 }
 
 /** Refuses an owner that the login may not give files to, and finds the steps that only an agent can take. */
-function checkFeasible(plan: Omit<DirectPlan, 'race'>): void {
+function checkFeasible(plan: Omit<DirectPlan, 'race' | 'warnings'>): void {
   const { terms, destination, files, steps, removals } = plan
   const { user, mounts } = destination
   const isRoot = user.uid === 0
@@ -215,6 +234,16 @@ function checkFeasible(plan: Omit<DirectPlan, 'race'>): void {
     } else if (!isRoot && isLocked(plan, home) && lookAbove(path)?.uid === user.uid) throw needsAgent(path, 'lies in a read-only directory')
   }
   for (const { path, found } of removals) checkUnlinking(path, found)
+}
+
+async function findWarnings({
+  destination: { path, way },
+  files,
+  steps,
+}: Pick<DirectPlan, 'destination' | 'files' | 'steps'>): Promise<string[]> {
+  const dest = await releasesAbove(path, (one) => Promise.resolve(way.has(one)))
+  const losing = await files.findCapable(steps.filter(replacesProgram).map(({ entry }) => entry.path))
+  return [...warningsOfRelease(path, dest), ...warningsOfCapabilities(losing)]
 }
 
 function inWholeSeconds(planned: PlannedEntry): PlannedEntry {

@@ -6,7 +6,6 @@ import { posix } from 'node:path'
 import type { Look } from '../../../outputs/disk/look.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { splitPath, type Step } from '../../../outputs/job.ts'
-import { needsChange } from '../../../outputs/phases/adjusting.ts'
 import type { Terms } from '../../../outputs/phases/step-rules.ts'
 import type { Removal } from './direct-removals.ts'
 import type { HostDestination } from './host-destination.ts'
@@ -24,9 +23,8 @@ type Access = Pick<Look, 'mode' | 'uid' | 'gid'>
 
 /** The reason for a race, worded to follow "because". Undefined if there is none. Errors: ssh-lost. */
 export async function findRace(plan: Changes): Promise<string | undefined> {
-  const { terms, destination, files, steps, removals } = plan
-  const isIdle = removals.length === 0 && steps.every((step) => step.action === 'keep' && !needsChange(terms, step))
-  if (destination.user.uid !== 0 || isIdle) return undefined
+  const { destination, files } = plan
+  if (destination.user.uid !== 0) return undefined
   const doubted = new Set<string>()
   for (const [directory, { mode, uid, gid }, isRoots] of directoriesUsed(plan)) {
     if (uid !== 0) return `the user ${uid} can change ${directory} while root works in it`

@@ -9,13 +9,13 @@ import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { parseRecord, type Delivered } from '../../../outputs/delivered.ts'
 import type { Look } from '../../../outputs/disk/look.ts'
 import { Mounts } from '../../../outputs/disk/mounts.ts'
-import { checkNotPlanted } from '../../../outputs/disk/planted.ts'
 import { orderedRights, type OrderedRights } from '../../../outputs/disk/rights.ts'
 import type { Placing } from '../../../outputs/placing.ts'
-import { CURRENT, HISTORY, MAX_LINKS, RELEASES } from '../../../outputs/release-links.ts'
+import { CURRENT, HISTORY, RELEASES } from '../../../outputs/release-links.ts'
 import { FUNCTIONS, HASHERS, looksIn, STATS } from './host-looks.ts'
 import { findingRecord, recordPlaceIn, type RecordPlace } from './host-record.ts'
 import type { Answer, HostShell } from './host-shell.ts'
+import { checkLinks, machineIn, RESOLVING } from './host-links.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { denied } from './shell-errors.ts'
 
@@ -67,21 +67,11 @@ for hasher in ${[...HASHERS.keys()].map(shellWord).join(' ')} ''; do command -v 
 who=$(id); uid=\${who#uid=}; uid=\${uid%%[!0-9]*}; home=$(pwd -P)
 say stat $stat; say hasher "$hasher"; say id "$who"; say umask $(umask); say home "$home"`
 
-/** Follows the links of `$rest` as realpath(3) does, and looks at each name on the way. */
-const RESOLVING = `
-case $rest in /*) ;; *) rest=$home/$rest ;; esac
-real=; links=0; set -- /
-while [ -n "$rest" ]; do
-  name=\${rest%%/*}; case $rest in */*) rest=\${rest#*/} ;; *) rest= ;; esac
-  case $name in '' | .) continue ;; ..) real=\${real%/*}; continue ;; esac
-  [ ! -d "$real/" ] || [ -x "$real/" ] || say closed "$real"
-  set -- "$@" "$real/$name"
-  if [ -L "$real/$name" ] && [ $((links += 1)) -le ${MAX_LINKS} ]; then
-    to=$(readlink "$real/$name"; echo x); to=\${to%?x}; rest=$to/$rest; case $to in /*) real= ;; esac
-  else real=$real/$name; fi
-done
+/** Resolves the destination, and looks at the entries around it that belong to releases. */
+const SURVEYING = `
+case $rest in /*) ;; *) rest=$home/$rest ;; esac${RESOLVING}
 say real "\${real:-/}"; [ -w "\${real%/*}/" ] || say locked yes
-look "$@" "$real/${HISTORY}" "$real/${CURRENT}" "\${real%/*}/${HISTORY}"
+look "$real/${HISTORY}" "$real/${CURRENT}" "\${real%/*}/${HISTORY}"
 [ ! -r /proc/self/mountinfo ] || { printf '%s mounts ' $mark; grep -F -e "$real" -e '\\' /proc/self/mountinfo; say said; }`
 
 /**
@@ -93,7 +83,7 @@ export async function surveyDestination(shell: HostShell, wish: DestinationWish)
   // The path is checked after the survey, when the error can name the home directory. A NUL could not even be sent.
   const wanted = `rest=${shellWord(wantedPath(wish).replaceAll('\0', ''))}`
   shell.prelude = `${SETTINGS}${FUNCTIONS}`
-  const script = ['exec 2>/dev/null', FINDING_TOOLS, findingAccounts(placing), wanted, RESOLVING, findingRecord(cacheFolder)]
+  const script = ['exec 2>/dev/null', FINDING_TOOLS, findingAccounts(placing), wanted, SURVEYING, findingRecord(cacheFolder)]
   const answer = await shell.ask(STEP, script.join('\n'))
   shell.tools = new Set(answer.all('tool'))
   const [stat, hasher] = [STATS.find((one) => one === answer.one('stat')), answer.one('hasher')]
@@ -104,7 +94,8 @@ export async function surveyDestination(shell: HostShell, wish: DestinationWish)
   if (way === undefined || record === undefined || stat === undefined || !path.startsWith('/')) throw shell.malformed(STEP)
   const given = posix.resolve(home, checkedPath([home, '/'], wish))
   if (answer.all('closed').length > 0) throw denied(given)
-  const missingParent = await checkWay({ given, path, way, uid: user.uid }, wish)
+  await checkLinks(given, path, machineIn(answer, way, user.uid))
+  const missingParent = checkWay({ given, path, way }, wish)
   const entering = missingParent === undefined ? `cd ${shellWord(posix.dirname(path))} || exit` : ''
   shell.prelude = `${SETTINGS}; stat=${stat}; hasher=${shellWord(hasher)}${FUNCTIONS}\n${FLUSH}\n${entering}`
   const [packed] = answer.raw('packed-record')
@@ -120,26 +111,20 @@ export async function surveyDestination(shell: HostShell, wish: DestinationWish)
   }
 }
 
-/** Refuses an entry that another user may have planted. `lookAt` knows all directories above it, by their real paths. */
-export function checkOwnerOf(path: string, { uid }: Look, ownUid: number, lookAt: (path: string) => Look | undefined): Promise<void> {
-  return checkNotPlanted(path, uid, { isOwn: (entry) => entry.uid === ownUid, ofDirectory: async (one) => lookAt(one) ?? { mode: 0, uid } })
-}
-
 /** Returns the directory that has to be made, if there is one. */
-async function checkWay(
-  { given, path, way, uid }: { given: string; path: string; way: ReadonlyMap<string, Look>; uid: number },
+function checkWay(
+  { given, path, way }: Pick<HostDestination, 'path' | 'way'> & { readonly given: string },
   { createDirectories, isForced }: DestinationWish,
-): Promise<string | undefined> {
+): string | undefined {
   const parent = posix.dirname(path)
   const links = [...way].filter(([one, { kind }]) => kind === 'symlink' && one !== `${path}/${CURRENT}`)
-  for (const [link, look] of links) await checkOwnerOf(link, look, uid, (one) => way.get(one))
-  if (path === '/' || way.get(path)?.kind === 'symlink') throw new NeedsAgent('the destination is the root, or its links form a loop')
+  if (path === '/') throw new NeedsAgent('the destination is the root')
   if (links.some(([link]) => link.includes(`/${RELEASES}/`)) || (posix.basename(path) === RELEASES && way.has(`${parent}/${HISTORY}`)))
     throw new NeedsAgent('the destination may belong to a release')
   if (!isForced && way.has(`${path}/${HISTORY}`) && way.has(`${path}/${CURRENT}`)) throw fail('dest-has-releases', { path })
   if (way.get(parent)?.kind === 'directory') return undefined
   const missing = { path: posix.dirname(given) }
-  if ([...way.values()].some(({ kind }) => kind === 'file' || kind === 'other'))
+  if ([...way].some(([one, { kind }]) => (kind === 'file' || kind === 'other') && posix.basename(one) !== HISTORY))
     throw fail('dest-missing-directory', { ...missing, variant: 'not-a-directory' })
   if (!createDirectories) throw fail('dest-missing-directory', missing)
   return missing.path

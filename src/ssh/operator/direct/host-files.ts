@@ -1,9 +1,12 @@
 /** The entries at a host's destination, as far as a plan has asked for them. Paths are below the destination, which itself is ''. */
 import { posix } from 'node:path'
 import type { Look } from '../../../outputs/disk/look.ts'
+import { checkNotPlanted } from '../../../outputs/disk/planted.ts'
 import { pathIn, splitPath } from '../../../outputs/job.ts'
+import { isDeliveredFile } from '../../../outputs/phases/handed-over.ts'
 import { MAX_DIRECT_FILES } from './direct-source.ts'
-import { checkOwnerOf, type HostDestination } from './host-destination.ts'
+import type { HostDestination } from './host-destination.ts'
+import { isReplacedByRoot } from './host-links.ts'
 import { hashesIn, hashing, looksOf, targetsIn } from './host-looks.ts'
 import { onAll, type Answer, type HostShell } from './host-shell.ts'
 import { NeedsAgent } from './needs-agent.ts'
@@ -34,6 +37,8 @@ export class HostFiles {
   readonly #destination: HostDestination
   readonly #looks = new Map<string, Look>()
   readonly #targets = new Map<string, string | undefined>()
+  /** The destination still has a file that a delivery wrote. */
+  #isDelivered: boolean | undefined
 
   constructor(shell: HostShell, destination: HostDestination) {
     this.#shell = shell
@@ -62,10 +67,28 @@ export class HostFiles {
     return this.#targets.get(this.wordOf(path))
   }
 
-  /** Refuses an entry that another user may have planted. */
-  checkOwner(path: string, found: Look): Promise<void> {
-    const { way, user, path: top } = this.#destination
-    return checkOwnerOf(this.shown(path), found, user.uid, (one) => way.get(one) ?? this.at(one.slice(top.length + 1)))
+  /** Refuses an entry that another user may have planted, as outputs/phases/handed-over.ts does. */
+  async checkOwner(path: string, found: Look): Promise<void> {
+    const { way, user, before, path: top } = this.#destination
+    const lookAt = (one: string): Promise<Look | undefined> => Promise.resolve(way.get(one) ?? this.at(one.slice(top.length + 1)))
+    await checkNotPlanted(this.shown(path), found.uid, { uid: user.uid, lookAt }).catch((error: unknown) => {
+      this.#isDelivered ??= [...this.#looks].some(([one, look]) => isDeliveredFile(before, one, look))
+      if (!this.#isDelivered || found.uid !== this.at('')?.uid) throw error
+    })
+  }
+
+  /** Whether a link that no delivery has made gives way to the source's entry. Errors: ssh-lost. */
+  async isToBeReplaced(path: string): Promise<boolean> {
+    return this.#destination.user.uid === 0 && isReplacedByRoot(this.#shell, this.shown(path))
+  }
+
+  /** Those of some programs that have capabilities which this login cannot give to a new file. Errors: ssh-lost. */
+  async findCapable(paths: readonly string[]): Promise<string[]> {
+    if (paths.length === 0 || this.#destination.user.uid === 0) return []
+    const words = paths.map((path) => this.wordOf(path))
+    const script = `PATH=$PATH:/usr/sbin:/sbin; say capable\n${onAll('getcap', words, '2>/dev/null')}`
+    const lines = `\n${(await this.#shell.ask(READING, script, { paths: paths.length })).one('capable')}`
+    return paths.filter((path) => lines.includes(`\n${this.wordOf(path)} `)).map((path) => this.shown(path))
   }
 
   /** Looks at entries, and returns the paths in the listed directories that have no look yet. Errors: ssh-lost; `NeedsAgent`. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { mkdir, mkdtemp, realpath, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import test from 'node:test'
 import * as fc from 'fast-check'
 import { isPolycastError } from '../../../base/errors.ts'
@@ -123,7 +123,7 @@ test('created directories follow the umask, with a warning if it closes them, bu
     process.umask(umask)
     const path = await resolveDestination([root], { dest: `${index}/deep/`, name: 'app.bin', createDirectories: true, placing })
     for (const made of [`${index}`, `${index}/deep`]) assert.equal(fs.statSync(join(root, made)).mode & 0o777, mode)
-    assert.match((await closedParentWarning(path)) ?? 'none', mode === 0o700 ? /0\/deep has the permissions 0700/ : /^none$/)
+    assert.match((await closedParentWarning(dirname(path))) ?? 'none', mode === 0o700 ? /0\/deep has the permissions 0700/ : /^none$/)
   }
 })
 
@@ -137,6 +137,7 @@ test("in a sticky directory, another user's link is not followed, at the end of 
   for (const link of ['planted', 'within']) fs.lchownSync(join(root, link), 4321, 4321)
   for (const dest of dests) await assert.rejects(to(dest), { code: 'dest-not-writable', message: /belongs to the user 4321/ })
   fs.chmodSync(root, 0o755)
+  fs.chownSync(join(root, 'in'), 4321, 4321)
   assert.equal(await to('planted'), join(root, 'in/profile'))
 })
 

@@ -12,7 +12,7 @@ import { Directory, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
 import { createParent } from '../../../../outputs/disk/new-entry.ts'
 import { trustedRealPath } from '../../../../outputs/disk/planted.ts'
-import { NOT_ORDERED } from '../../../../outputs/disk/rights.ts'
+import { NOT_ORDERED, parentMode } from '../../../../outputs/disk/rights.ts'
 import { checkDestination } from '../../../../outputs/early-checks.ts'
 import { OutputFailure } from '../../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
@@ -128,7 +128,7 @@ export function isInside(roots: readonly string[], request: WantedPlace, directo
 /** If the path is a symbolic link, returns its target, and otherwise the path itself. The result is always below a root. */
 async function followed(path: string, roots: readonly string[]): Promise<string> {
   try {
-    const start = await Directory.open(dirname(path))
+    const start = await Directory.openReal(dirname(path))
     try {
       const end = await followLinks(start, basename(path), await Roots.find(roots))
       await end.directory.close()
@@ -151,9 +151,9 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
   })
 }
 
-/** Returns a warning if the agent's umask keeps other users out of the directory that `--mkdir` has made for a destination. */
-export async function closedParentWarning(dest: string): Promise<string | undefined> {
-  const [parent, mode] = [dirname(dest), 0o700 | (0o777 & ~process.umask())]
+/** Returns a warning if the agent's umask keeps other users out of a directory that was made to hold the sources. */
+export async function closedParentWarning(parent: string): Promise<string | undefined> {
+  const mode = parentMode({}, process.umask())
   // If the directory is gone by now, there is nothing to warn of.
   const stats = (mode & 0o001) === 0 ? await stat(nativePath(parent)).catch(() => undefined) : undefined
   if (stats === undefined || (stats.mode & 0o777) !== mode) return undefined
@@ -182,9 +182,8 @@ async function realDirectory(
   const parent = await realDirectory(dirname(path), realRoot, wish)
   if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
   const made = join(parent, basename(path))
-  await closing(Directory.open(parent), (above) => {
-    const least = (wish.placing?.owner ?? wish.placing?.group) === undefined ? 0o700 : 0o755
-    const mode = defaultModeOf(above.at('./')) ?? least | (0o777 & ~process.umask())
+  await closing(Directory.openReal(parent), (above) => {
+    const mode = defaultModeOf(above.at('./')) ?? parentMode(wish.placing ?? {}, process.umask())
     return createParent(above, basename(path), NOT_ORDERED, mode)
   }).catch((error: unknown) => {
     throw fromErrno(error, { doing: 'write-dest', path: made })

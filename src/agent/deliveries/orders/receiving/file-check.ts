@@ -1,18 +1,30 @@
-/** The hook `check`. It gets a private copy of the new file, below the data directory, so that no service sees a file that fails. */
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+/**
+ * The hook `check`. It gets a copy of the new file with its final rights. The copy lies in a private folder below the data directory, so
+ * that no service sees a file that fails.
+ */
+import { mkdir, mkdtemp, rm, stat } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { lookAt } from '../../../../outputs/disk/look.ts'
+import { createEntryInPool } from '../../../../outputs/disk/new-entry.ts'
+import { orderedRights, rightsFor } from '../../../../outputs/disk/rights.ts'
+import { NOT_TO_THEM, notWritable } from '../../../../outputs/failures.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
-import { rethrow } from '../../../base/errno.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { Entries } from '../../../../outputs/phases/planned-entries.ts'
+import { rightsOver } from '../../../../outputs/phases/step-rules.ts'
+import { errnoOf, rethrow } from '../../../base/errno.ts'
+import { fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
+import { wordedFailure } from '../../../base/output-failure.ts'
 import { failureOfCheck } from '../../releases/hooks.ts'
 import { CHECKS_A_FILE } from '../rolling/steps.ts'
+import { deliveredRecords } from './audit.ts'
 import type { OrderContent } from './order-content.ts'
 import type { Outcome } from './order-kind.ts'
 
 const FOLDER = 'checks'
+const SET_GID = 0o2000
 
-/** Errors: usage, no-space, shutting-down. */
+/** Errors: usage, dest-not-writable, no-space, shutting-down. */
 export async function checkFile(content: OrderContent, name: string, dest: string, contentId: string): Promise<Outcome> {
   const { dataPlane, dataDirectory, hooks } = content.parts
   if ((await dataPlane.content(contentId))?.mediaType === TREE_MEDIA_TYPE) throw fail('usage', { reason: CHECKS_A_FILE })
@@ -22,16 +34,33 @@ export async function checkFile(content: OrderContent, name: string, dest: strin
     .catch(rethrow('write-dest', top))
   const path = join(folder, basename(dest))
   try {
-    const pieces = content.pieces(contentId, 0, content.progress.totalBytes!)
-    const { placing, attributes } = content.record
-    const mode = 0o400 | (placing?.mode === undefined ? (attributes?.mode ?? 0o644) : Number.parseInt(placing.mode, 8) & 0o777)
-    await writeFile(nativePath(path), pieces, { mode }).catch(rethrow('write-dest', path))
+    await writeCopy(content, contentId, path, dest).catch((error: unknown) => {
+      if (isPolycastError(error)) throw error
+      throw wordedFailure(errnoOf(error) === 'EPERM' ? notWritable(dest, NOT_TO_THEM, error) : error, path)
+    })
     const beforeHook = await hooks.run(name, { deliveryId: content.record.id, action: 'check', path, dest, contentId })
     const error = failureOfCheck(beforeHook, dest)
     return error === undefined ? { beforeHook } : { beforeHook, status: 'failed', error: serialiseError(error) }
   } finally {
     await rm(folder, { recursive: true, force: true })
   }
+}
+
+async function writeCopy(content: OrderContent, contentId: string, path: string, dest: string): Promise<void> {
+  const { placing, record } = content
+  const totalBytes = content.progress.totalBytes!
+  const { entry } = new Entries(totalBytes, undefined, record.attributes).at(0)
+  const ordered = await orderedRights(placing ?? {}, 0, dest)
+  const terms = { rights: ordered, attributes: record.attributes, before: await deliveredRecords(content.parts).read(dest) }
+  const found = await lookAt(nativePath(dest))
+  const replaces = found?.kind === 'file' ? nativePath(dest) : undefined
+  const rights = found?.kind === 'file' ? rightsOver(terms, entry, found) : rightsFor(ordered, 'file', entry.mode, undefined)
+  const parent = await stat(nativePath(dirname(dest)))
+  const gid = rights.gid ?? ((parent.mode & SET_GID) === 0 ? undefined : parent.gid)
+  await createEntryInPool(nativePath(path), { kind: 'file', rights: { ...rights, gid }, replaces }, async (handle, finish) => {
+    for await (const piece of content.pieces(contentId, 0, totalBytes)) await handle.writeFile(piece)
+    finish()
+  })
 }
 
 /** Removes the copies that a killed agent has left. */

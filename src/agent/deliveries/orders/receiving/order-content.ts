@@ -1,4 +1,5 @@
 /** The content of one received order. It fetches the content into the store, counts its bytes, and writes it out for the kinds of order. */
+import { dirname } from 'node:path'
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
@@ -74,6 +75,12 @@ export class OrderContent {
   /** The other member that holds the destination's lock, while this order is waiting for it. */
   get writingMember(): string | undefined {
     return this.#lastWait !== undefined && this.parts.clock.now() - this.#lastWait.at < WAIT_TOLD_MS ? this.#lastWait.member : undefined
+  }
+
+  /** The order's placing, with the limits of its signer. */
+  get placing(): OutputRequest['placing'] {
+    const { placing, signed } = this.record
+    return isLimited(identityIn(signed) ?? {}) ? { ...placing, isUnprivileged: true } : placing
   }
 
   async resolve(): Promise<ReleasePlace> {
@@ -191,7 +198,9 @@ export class OrderContent {
       ...(spared.length === 0 ? {} : { spared }),
     }
     const { files } = await this.parts.dataPlane.output(contentId, path, request, this.#onWait, this.signal)
-    const warning = this.record.createDirectories ? await closedParentWarning(this.record.path ?? path) : undefined
+    const { attributes, steps, createDirectories, path: dest = path } = this.record
+    const holdsSources = attributes?.hasSeveralSources === true && steps?.isRelease !== true
+    const warning = holdsSources || createDirectories ? await closedParentWarning(holdsSources ? dest : dirname(dest)) : undefined
     return files === undefined || warning === undefined ? files : { ...files, warnings: [...(files.warnings ?? []), warning] }
   }
 
@@ -208,9 +217,8 @@ export class OrderContent {
   }
 
   #requestFor(roots: readonly string[], keepsOthers: boolean): OutputRequest {
-    const { attributes, steps, signed } = this.record
-    const ordered = keepsOthers ? { ...this.record.placing, delete: false, replace: false } : this.record.placing
-    const placing = isLimited(identityIn(signed) ?? {}) ? { ...ordered, isUnprivileged: true as const } : ordered
+    const { attributes, steps } = this.record
+    const placing = keepsOthers ? { ...this.placing, delete: false, replace: false } : this.placing
     return {
       overwrite: true,
       isRelease: steps?.isRelease === true,

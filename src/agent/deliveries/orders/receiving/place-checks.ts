@@ -1,11 +1,11 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
-import { basename, dirname, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
-import { Directory, isWithin } from '../../../../outputs/disk/directory.ts'
+import { Directory, isWithin, namesIn } from '../../../../outputs/disk/directory.ts'
 import { lookAt, type Look } from '../../../../outputs/disk/look.ts'
 import { Mounts } from '../../../../outputs/disk/mounts.ts'
-import { realPath } from '../../../../outputs/native-path.ts'
+import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
 import { holdsReleases, RELEASES } from '../../../../outputs/release-links.ts'
 import { findStaying } from '../../../../outputs/removal.ts'
@@ -20,12 +20,17 @@ import type { ReceivingParts } from './order-kind.ts'
 /** Errors: hook-unknown, dest-has-releases, dest-not-writable, those of `checkCanBeWritten` and of `Releases.check`. */
 export async function checkPlace(
   parts: ReceivingParts,
-  { id, placing, steps: { hook, before, once, check, isRelease, isForced, undoes } = {} }: InboundTerms & { readonly id: string },
+  {
+    id,
+    placing,
+    attributes,
+    steps: { hook, before, once, check, isRelease, isForced, undoes } = {},
+  }: InboundTerms & { readonly id: string },
   place: ReleasePlace,
   isTree: boolean | undefined,
 ): Promise<void> {
   if (isRelease !== true) {
-    if (isForced !== true) await checkNoReleases(parts, place.path, placing?.delete === true || placing?.replace === true)
+    if (isForced !== true) await checkNoReleases(parts, place.path, placing ?? {}, attributes?.hasSeveralSources === true)
     await checkSourceStays(parts, id, place.path, placing)
     await checkCanBeWritten(place.path, isTree, placing)
   }
@@ -73,8 +78,14 @@ function findIn(directory: string, isMeant: (path: string, found: Look) => boole
 }
 
 /** Refuses a plain delivery to a destination of releases, and one that would remove such a destination or its releases. */
-async function checkNoReleases({ ledger }: ReceivingParts, path: string, removesOthers: boolean): Promise<void> {
-  const inside = [...ledger.received.written.inside(path)].map((written) => written.path)
+async function checkNoReleases({ ledger }: ReceivingParts, path: string, placing: Placing, hasSeveralSources: boolean): Promise<void> {
+  const removesOthers = placing.delete === true || placing.replace === true
+  // Each of several sources has its own destination in `path`, and the order excludes all other entries. A missing `path` has none.
+  const names = hasSeveralSources && removesOthers ? await namesIn(nativePath(path)).catch(() => []) : []
+  const inside = [
+    ...names.map((name) => join(path, name)),
+    ...[...ledger.received.written.inside(path)].map((written) => written.path),
+  ].filter((one) => !hasSeveralSources || !isExcluded(placing, relative(path, one).split('/')[0]!, true))
   const endangered = removesOthers ? [...inside, ...(basename(path) === RELEASES ? [dirname(path)] : [])] : []
   for (const one of new Set([path, ...endangered])) if (await holdsReleases(one)) throw fail('dest-has-releases', { path: one })
 }

@@ -38,7 +38,7 @@ export class Bed {
       check: (name) => {
         if (name !== 'restart') throw fail('hook-unknown', { name, known: 'restart' })
       },
-      run: async (name, call) => {
+      run: async (name, { directory: _directory, ...call }) => {
         this.calls.push(call)
         const exitCode = await this.hook(call)
         return { name, exitCode, output: call.action, durationMs: 1, ...(exitCode === 0 ? {} : { problem: `exited with ${exitCode}` }) }

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { createCipheriv, createPrivateKey, createPublicKey, generateKeyPairSync, sign, verify, type KeyObject } from 'node:crypto'
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { Chunker } from '../../../../core/content/chunker.ts'
 import type { Manifest } from '../../../../core/content/manifest.ts'
@@ -12,6 +12,8 @@ import { buildSealed, ManifestAuthor } from '../../../../core/content/manifest-a
 import type { Signer } from '../../../../core/content/primitives.ts'
 import { encodeTree, sortTree, treeFileBytes, type TreeEntry } from '../../../../core/content/tree.ts'
 import { concatBytes } from '../../../../core/lib/bytes.ts'
+import { closing } from '../../../../outputs/disk/closing.ts'
+import { Directory } from '../../../../outputs/disk/directory.ts'
 import { removeTree } from '../../../../outputs/removal.ts'
 import { openStore, type Store, type StoredContent, type StoreEvent, type StoreOptions } from '../store.ts'
 
@@ -116,7 +118,7 @@ export async function put(store: Store, sample: Sample, name: string = 'sample')
 /** A directory that is removed after the test. */
 export function temporaryDirectory(context: TestContext, parent: string = tmpdir()): string {
   const path = fs.mkdtempSync(join(parent, 'polycast-store-'))
-  context.after(() => removeTree(path))
+  context.after(() => closing(Directory.open(parent), (directory) => removeTree(directory, basename(path))))
   return path
 }
 
