@@ -19,7 +19,6 @@ import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
 import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
-import { asAgentsDirectory, isTooOldFor } from './upload/older-agent.ts'
 
 /** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
 const MAX_PARTING_MS = 15_000
@@ -122,6 +121,7 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   // When the user gave a token, a local address may be a tunnel to an agent on another machine.
   const isOwnAgent = !context.api.hasGivenToken && !isRemote
   if (!isPath) return isRemote && given.selector !== 'all' ? { ...given, here: true } : given
+  const { asAgentsDirectory, isTooOldFor } = await import('./upload/older-agent.ts')
   const isOlder = await isTooOldFor(context, given)
   if (isOlder && (isAgentPath || options.watch === true)) return asAgentsDirectory(context, given)
   // The agent may run as another user, who need not be able to read all of the sources' directories.
@@ -182,7 +182,7 @@ export async function follow(
   void begun.then(() => agents.learn())
   const stop = async (): Promise<typeof INTERRUPTED> => {
     if (order === undefined) return INTERRUPTED
-    const otherwise = context.sshAdvice === undefined ? 'leave it running' : 'exit at once'
+    const otherwise = context.isOverSsh ? 'exit at once' : 'leave it running'
     context.note(`polycast: cancelling the delivery ${id}; press Ctrl-C once more to ${otherwise}\n`)
     const advice = `The delivery is not cancelled, and resumes when it is back: polycast deliveries cancel ${id}`
     const cancel = (): Promise<unknown> => {

@@ -36,7 +36,7 @@ export function hookTimeoutFlag(): Option {
 }
 
 /** Adds `--ssh` and the flags that depend on it, including `further`. The table of `send`'s flags says which ones each way refuses. */
-export function addSshFlags(command: Command, ...further: (Option | string[])[]): Command {
+export function addSshFlags(command: Command, ...further: Option[]): Command {
   const hosts = new Option('--ssh <hosts>', 'reach these hosts by ssh: web[01-40],deploy@db1:2222, a list or inventory, or -')
   const dependent = [
     new Option('--ssh-group <group>', 'take only this group of an Ansible inventory; repeatable').argParser(collect),
@@ -54,7 +54,7 @@ export function addSshFlags(command: Command, ...further: (Option | string[])[])
       collect,
     ),
     new Option('--ssh-clean', 'remove the program and the state from the hosts afterwards'),
-    ...further.filter((one) => one instanceof Option),
+    ...further,
   ]
   for (const option of [hosts.argParser(collect), ...dependent]) command.addOption(option.helpGroup(GROUP))
   return command.hook('preAction', () => refuseByWay(command.name(), command.opts()))

@@ -8,7 +8,6 @@ import { asFailure, Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import type { SendOptions } from '../send/send.ts'
 import { hostSettings } from './host-settings.ts'
 import type { SshFlags } from './program-ssh.ts'
-import { SSH_ADVICE } from './ssh-notes.ts'
 
 export type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
 
@@ -19,13 +18,13 @@ export interface CommandSettings extends HostSettings {
 }
 
 export async function withOwnContext(flags: Flags, run: (context: Context) => Promise<number>): Promise<number> {
-  const context = await Context.overSsh(flags, SSH_ADVICE)
+  const context = await Context.overSsh(flags)
   return run(context)
     .catch(async (error: unknown) => {
       if (context.interrupted.aborted) return INTERRUPTED
       const { body } = await asFailure(error)
-      const advice = SSH_ADVICE[body.code]
-      throw advice === undefined ? error : new Failure({ ...body, advice })
+      const { advice } = context.advised({ error: body }).error
+      throw advice === body.advice ? error : new Failure({ ...body, advice })
     })
     .finally(() => context.close())
 }

@@ -115,7 +115,7 @@ async function sendPath(
     })
     const last = await send(order, viewOf(context), { prefersAgent: await whyAgentIsPreferred(order, options) })
     if (order.dryRun !== true) warnOfDirectWay(context, last.delivery, order.source, options)
-    if (!context.isJson) context.note(closingNotes(last.delivery, sites))
+    if (!context.isJson) context.note(closingNotes(context.advised(last.delivery), sites))
     return context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1)
   } finally {
     context.live.clear()
