@@ -19,20 +19,20 @@ inputs:
   known-hosts:
     description: The hosts' public keys, as ssh-keyscan prints them. By default, the runner's own known_hosts is used.
   source:
-    description: A file, a directory, a URL or a pattern such as dist/*; or several, one on each line
+    description: A file, a directory, a URL or a pattern such as dist/*, which leaves out dot files; or several, one on each line
     required: true
   destination:
     description: The path on the hosts. With a pattern or several sources, it is the directory that gets them.
     required: true
   arguments:
-    description: Further flags of polycast send. Quotes group words as in a shell, but nothing is expanded.
+    description: Further flags of polycast send. Quotes group words and may span lines, a line may be a comment, and nothing is expanded.
 
 outputs:
   done-hosts:
     description: The names of the hosts that have the files, with commas
     value: ${{ steps.send.outputs.done-hosts }}
   failed-hosts:
-    description: The names of the hosts that have failed or were not reached, with commas
+    description: The names of the hosts that have failed, were not reached or had no turn, with commas
     value: ${{ steps.send.outputs.failed-hosts }}
   exit-code:
     description: The exit code of polycast send, which is 0 if all hosts have the files, and 3 if only some or none have them

@@ -63,6 +63,9 @@ set_up_ssh() {
   printf '#!/usr/bin/env bash\nexec %q -F %q "$@"\n' "$ssh" "$folder/config" > "$folder/bin/ssh"
   chmod +x "$folder/bin/ssh"
   PATH=$folder/bin:$PATH
+  # For the hosts of an inventory, the inputs win over ansible.cfg.
+  [[ -z $user ]] || export ANSIBLE_REMOTE_USER=$user
+  [[ -z $port ]] || export ANSIBLE_REMOTE_PORT=$port
 }
 
 # ssh refuses a key that others may read, or that lacks its last newline.
@@ -91,28 +94,48 @@ add_hosts() {
   words+=("--ssh=$hosts")
 }
 
-# xargs splits a text at white space and honours quotes, but expands nothing. It does not know a shell's backslash at the end of a line.
+# Splits the input at white space, and expands nothing. Each pattern matches the next piece: a comment, a quoted text or a bare one.
+# In double quotes only \" loses its backslash, so the commands of hooks keep theirs.
 add_arguments() {
-  local word
-  [[ -n $arguments ]] || return 0
-  printf '%s\n' "${arguments//\\$'\n'/}" | xargs printf '%s\0' > "$folder/arguments" ||
-    fail 'The input arguments has a quote that is not closed on its line.'
-  while IFS= read -r -d '' word; do words+=("$word"); done < "$folder/arguments"
+  local rest=$arguments$'\n' word='' has_word='' piece
+  local comment=$'^(\n[[:blank:]]*#|[[:blank:]]+#[[:blank:]])[^\n]*' space='^[[:space:]]' escaped='^\\(.)'
+  local single="^'([^']*)'" double='^"(([^"\\]|\\.)*)"' bare="^([^[:space:]\"'\\]+)" quote='"'
+  rest=$'\n'${rest//\\$'\n'/}$'\n'
+  while [[ -n $rest ]]; do
+    if [[ $rest =~ $comment || $rest =~ $space ]]; then
+      [[ -z $has_word ]] || words+=("$word")
+      word='' has_word=''
+    elif [[ $rest =~ $double ]]; then
+      piece=${BASH_REMATCH[1]}
+      word+=${piece//\\$quote/$quote} has_word=1
+    elif [[ $rest =~ $single || $rest =~ $escaped || $rest =~ $bare ]]; then
+      word+=${BASH_REMATCH[1]} has_word=1
+    else
+      fail 'The input arguments has a quote that is not closed.'
+    fi
+    rest=${rest:${#BASH_REMATCH[0]}}
+  done
 }
 
 # When a job is cancelled, the runner signals only this script. So polycast runs in the background, and the script passes the signal on.
 send() {
-  local pid tee_pid
+  local pid tee_pid token
+  # The runner obeys ##[command] anywhere in a line, also in the output of a host. So commands are off until a token that no host knows.
+  # The errors go to the same stream, because the runner keeps no order between the two.
+  token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')
+  echo "::stop-commands::$token"
   mkfifo "$folder/output"
   tee "$folder/receipts" < "$folder/output" &
   tee_pid=$!
-  polycast "${words[@]}" > "$folder/output" &
+  # shellcheck disable=SC2069 # The errors belong in the log, and not among the receipts.
+  polycast "${words[@]}" 2>&1 > "$folder/output" &
   pid=$!
   trap 'kill -INT "$pid" 2> /dev/null || true' INT TERM HUP
   # A signal ends `wait` early. tee ends when polycast has closed its output.
   while kill -0 "$tee_pid" 2> /dev/null; do wait "$tee_pid" || true; done
   status=0
   wait "$pid" || status=$?
+  echo "::$token::"
 }
 
 # Prints the names of the hosts whose receipts have a status that matches $1, with commas.
@@ -122,10 +145,11 @@ hosts_with() {
 
 report() {
   local failed
-  failed=$(hosts_with 'failed|left|unreachable')
+  failed=$(hosts_with 'failed|left|unreachable|unfinished')
   printf 'done-hosts=%s\nfailed-hosts=%s\nexit-code=%s\n' "$(hosts_with 'done')" "$failed" "$status" >> "$GITHUB_OUTPUT"
   [[ $status != 0 ]] || return 0
-  if grep -q 'Host key verification failed' "$folder/receipts"; then
+  # Only a failed login counts, in a receipt or in JSON. A hook may print the same words about an ssh of its own.
+  if grep -Eq '(^[[:alnum:]_.-]+: [a-z]+  ssh-failed:|"code":"ssh-failed")[^}]*Host key verification failed' "$folder/receipts"; then
     echo "::error::A host's key is unknown or has changed. Run ssh-keyscan HOST, check the keys, and put its lines into the input known-hosts."
   fi
   echo "::error::The delivery has failed${failed:+ on $failed}."

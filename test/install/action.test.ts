@@ -128,6 +128,30 @@ test('the action delivers to real sshds', WITH_HOSTS, async (t) => {
     assert.ok(!existsSync(runner.at('ran')))
   })
 
+  await t.test('arguments may have comments, a hook of several lines, and a quote inside double quotes', async () => {
+    const args = String.raw`# It's a comment.
+--name #1 # and "another
+--then "printf '%s\n' \"a  b\" > /srv/hooked
+# The hook's own comment.
+echo 'c\\d' | cat -v >> /srv/hooked"`
+    await runner.run({ destination: '/srv/quoted', arguments: args })
+    assert.equal(textAt(1, '/srv/hooked'), 'a  b\nc\\d\n')
+  })
+
+  await t.test("a hook's output reaches the runner while its commands are off, and brings no advice about known-hosts", async () => {
+    const hook = 'echo "##[add-mask]x"; echo Host key verification failed.; false'
+    const running = await runner.start({ destination: '/srv/loud', arguments: `--then '${hook}'` })
+    const log = await runner.end(running, 3)
+    const [, , hidden = ''] = /^::stop-commands::(\w{32})\n([^]*)^::\1::\n::error::The delivery/m.exec(log) ?? []
+    assert.match(hidden, /##\[add-mask\]x/)
+    assert.doesNotMatch(log.replace(hidden, ''), /##\[|known-hosts/)
+  })
+
+  await t.test('a host that had no turn in a paused rollout is among the failed ones', async () => {
+    await runner.run({ hosts: 'web1,web2', destination: '/srv/paused', arguments: '--batch 1 --then false' }, 3)
+    assert.equal(runner.outputs, 'done-hosts=\nfailed-hosts=web1,web2\nexit-code=3\n')
+  })
+
   await t.test('when a pattern matches one file, the destination is still a directory', async () => {
     await runner.run({ source: 'build/*', destination: '/srv/one', arguments: '--mkdir' })
     assert.deepEqual(readdirSync(hosts.at(1, '/srv/one')), ['restart'])
@@ -186,7 +210,7 @@ test('the action delivers to real sshds', WITH_HOSTS, async (t) => {
   await t.test('no process shows the key, and a cancelled job ends the delivery and removes the key', async () => {
     await putFile(runner.at('large'), sampleBytes('large', 8 * MIB))
     const running = await runner.start({ source: 'large', destination: '/srv/large', arguments: '--rate 10kB/s --ssh-way direct' })
-    const login = (): number | undefined => hosts.strays(0).find(({ command }) => /^\S*ssh .* exec sh$/.test(command))?.pid
+    const login = (): number | undefined => hosts.strays(0).find(({ command }) => /^\S*ssh .* exec \/bin\/sh$/.test(command))?.pid
     await until('ssh runs', () => login() !== undefined)
     assert.ok(!hosts.strays(0).some(({ command }) => runner.showsKey(command)))
     assert.ok(!runner.showsKey(readFileSync(`/proc/${login()}/environ`, 'utf8')))
