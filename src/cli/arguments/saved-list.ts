@@ -2,11 +2,18 @@
 import { failure } from '../client/failure.ts'
 
 /** As in INI files, a semicolon begins a comment at the start of a line or after a space. Straight after a name it separates entries. */
-const COMMENT = /(?:#|(?:^|\s);).*/s
+const COMMENT = /(?:#|(?<!\S);)[^\r\n]*/g
+
+/** Replaces comments by spaces, so that the rest keeps its positions. */
+export function withoutComments(text: string): string {
+  return text.replaceAll(COMMENT, (comment) => ' '.repeat(comment.length))
+}
 
 /** The lines that have entries. `path` is for messages. Errors: usage. */
 export async function entriesInList(bytes: Uint8Array, path: string): Promise<{ entries: string[]; where: string }[]> {
-  const lines = (await listText(bytes, path)).split('\n').map((line) => line.replace(COMMENT, '').trim())
+  const lines = withoutComments(await listText(bytes, path))
+    .split('\n')
+    .map((line) => line.trim())
   // Spaces separate entries only if the list has a single line. In a longer list, a second word on a line is more likely a remark or
   // another column than a name.
   const isOneLine = lines.filter((line) => line !== '').length === 1

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { test, type TestContext } from 'node:test'
+import { dirname, join } from 'node:path'
+import { after, before, test, type TestContext } from 'node:test'
 import { listedTargets, withScpDest } from './listed-hosts.ts'
 import type { SshFlags } from './program-ssh.ts'
 
@@ -31,20 +31,31 @@ async function saved(t: TestContext, content: string | Buffer): Promise<string> 
 
 async function loginsOf(flags: SshFlags, notes: string[] = []): Promise<string[]> {
   const targets = await listedTargets({ note: (text) => notes.push(text) }, flags)
-  return targets.map(({ name, user, host, port }) => [name, user, host, port].filter(Boolean).join(' '))
+  return targets.map(({ name, user, host, port, sshArguments = [] }) => [name, user, host, port, ...sshArguments].filter(Boolean).join(' '))
 }
+
+// JSON needs no Ansible. test/interop/ansible.test.ts has the forms that do.
+const { PATH } = process.env
+before(() => {
+  process.env['PATH'] = '/nonexistent'
+})
+after(() => {
+  process.env['PATH'] = PATH
+})
 
 test('an inventory gives the logins of a group and of the groups below it, under its own names', async (t) => {
   const [notes, text] = [[] as string[], JSON.stringify(INVENTORY, undefined, 2).replaceAll('\n', '\r\n')]
   const ssh = [await saved(t, Buffer.from(`\uFEFF${text}`, 'utf16le'))]
   assert.deepEqual(await loginsOf({ ssh, sshGroup: ['shop'] }, notes), ['web1 deploy 10.0.0.1 2222', 'web2 fd00::2 22', 'db1 db1'])
-  assert.match(notes.join(), /ansible_ssh_private_key_file in .* has no effect/)
+  assert.match(notes.join(), /list: ansible_ssh_private_key_file has no effect/)
   assert.deepEqual(await loginsOf({ ssh, sshExcept: ['web,localhost'] }), ['db1 db1'])
   assert.deepEqual(await loginsOf({ ssh, sshGroup: ['web'], sshExcept: ['10.0.0.1', 'db'] }), ['web2 fd00::2 22'])
   await assert.rejects(loginsOf({ ssh }), /localhost of .* is reached by local/)
   for (const group of ['webs', '']) await assert.rejects(loginsOf({ ssh, sshGroup: [group] }), /no inventory with a group/)
   await assert.rejects(loginsOf({ ssh, sshGroup: ['empty'] }), /No host is left/)
-  await assert.rejects(loginsOf({ ssh: [await saved(t, '{"secret')] }), { message: /is not the JSON of ansible-inventory --list\.$/ })
+  await assert.rejects(loginsOf({ ssh: [await saved(t, '{"secret')] }), {
+    message: /^(?!.*secret).* is neither a list of hosts nor an inventory/,
+  })
 })
 
 test('a group is refused for a plain list, since all its hosts would get the delivery', async (t) => {
@@ -60,26 +71,111 @@ test('the host files of pssh and MPI are read', async (t) => {
     'gpu2 gpu2',
   ])
   assert.deepEqual(await loginsOf({ ssh: [await saved(t, 'gpu1 slots=8\n')] }), ['gpu1 gpu1'])
+  await assert.rejects(loginsOf({ ssh: [await saved(t, 'gpu1 slots=8 port=2222\ngpu2\n')] }), { message: /^Line 1 of .* is not a host/ })
 })
 
 test('a password in an entry is not repeated in the error', async () => {
   for (const scheme of ['', 'ssh://']) await assert.rejects(loginsOf({ ssh: [`${scheme}me:secret@web1`] }), /me:…@web1", which/)
 })
 
-test('a typed exception that matches no host is refused, and one in a file is not', async (t) => {
+test('a typed exception that matches no host is refused, and one in a file gets a warning', async (t) => {
   const ssh = ['web[1-3],gw:2201,gw:2202']
   assert.deepEqual(await loginsOf({ ssh, sshExcept: ['WEB[1-2]', 'gw:2201'] }), ['web3 web3', 'gw_2202 gw 2202'])
   await assert.rejects(loginsOf({ ssh, sshExcept: ['wbe1'] }), /names wbe1, which is not among the hosts/)
-  assert.deepEqual(await loginsOf({ ssh, sshExcept: [await saved(t, 'db9\ngw\nweb[2-3]'), await saved(t, '')] }), ['web1 web1'])
+  const notes: string[] = []
+  assert.deepEqual(await loginsOf({ ssh, sshExcept: [await saved(t, 'db9\ngw\nweb[2-3]'), await saved(t, '')] }, notes), ['web1 web1'])
+  assert.match(notes.join(), /leave out nothing: db9\.$/m)
 })
 
 test('a target as scp takes it gives the destination, and ports and addresses do not', async () => {
   const split = async (value: string): Promise<unknown[]> =>
     withScpDest<SshFlags & { dest?: string }>({ ssh: [value] }).then(({ ssh, dest }) => [ssh![0], dest])
-  for (const hosts of ['web1', 'deploy@web[1:3]', 'web1:22,web2:2222', '[fd00::7]'])
-    for (const dest of ['/srv/a:b', '~/app', 'app/', '']) assert.deepEqual(await split(`${hosts}:${dest}`), [hosts, dest || './'])
-  for (const value of ['web1:22', 'fd00::', 'fd00::7', 'ssh://web1', 'web1:22,ssh://web2', './hosts'])
+  for (const hosts of ['web1', 'deploy@web[1:3]', 'web1:22,web2:2222', '[fd00::7]', 'ssh://web1', 'web1:22 # eu: a/b\nweb2'])
+    for (const dest of ['/srv/a:b', '/srv/a#b', '~/app', 'app/', ''])
+      assert.deepEqual(await split(`${hosts}:${dest}`), [hosts, dest || './'])
+  for (const value of ['web1:22', 'fd00::', 'fd00::7', 'ssh://web1', 'web1:22,ssh://web2', 'ssh://web1:22/srv', './hosts'])
     assert.deepEqual(await split(value), [value, undefined])
   await assert.rejects(withScpDest({ ssh: ['web1:/srv/'], dest: '/opt/' }), /names \/opt\/ and \/srv\//)
   await assert.rejects(loginsOf({ ssh: ['web1:/srv/'] }), /takes no path. Write: --ssh web1$/)
+})
+
+test('a colon or a slash in a comment of a typed list begins no path', async () => {
+  for (const list of ['web1\n# site: eu/west\nweb2', 'web1\nweb2\n# retired:', '# eu/west\nweb1\nweb2 ; was:/old.txt']) {
+    assert.deepEqual(await withScpDest({ ssh: [list], dest: '/srv/' }), { ssh: [list], dest: '/srv/' })
+    assert.deepEqual(await loginsOf({ ssh: [list] }), ['web1 web1', 'web2 web2'])
+  }
+})
+
+test("a file's name may have a colon, and a file that has the name of a host gets the advice to write ssh://", async (t) => {
+  const cwd = process.cwd()
+  t.after(() => process.chdir(cwd))
+  process.chdir(dirname(await saved(t, '')))
+  await mkdir('a:b')
+  await writeFile('a:b/list', 'web1')
+  assert.deepEqual(await loginsOf(await withScpDest({ ssh: ['@a:b/list'] })), ['web1 web1'])
+  for (const content of ['server {\n  listen 80;\n}\n', '\0\0binary', '#!/bin/sh\ncat hosts\n']) {
+    await writeFile('web1', content, { mode: 0o755 })
+    await assert.rejects(loginsOf(await withScpDest({ ssh: ['web1:/srv/'] })), /For the host of that name, write ssh:\/\/web1\./)
+    assert.deepEqual(await loginsOf(await withScpDest({ ssh: ['ssh://web1:/srv/'] })), ['web1 web1'])
+  }
+})
+
+test("a plain list beside Ansible's variables, and a host with the name of an inventory's directory, stay so with a warning", async (t) => {
+  const cwd = process.cwd()
+  t.after(() => process.chdir(cwd))
+  process.chdir(dirname(await saved(t, '')))
+  await mkdir('prod/host_vars', { recursive: true })
+  await writeFile('prod/hosts', 'web1')
+  const notes: string[] = []
+  assert.deepEqual(await loginsOf({ ssh: ['prod/hosts', 'prod'] }, notes), ['web1 web1', 'prod prod'])
+  assert.match(notes.join(), /prod\/hosts is a plain list, so ansible_host and ansible_user in host_vars do not apply/)
+  assert.match(notes.join(), /prod is taken as a host\. .* write prod\/\./)
+})
+
+test('patterns choose and leave out hosts, and a term that matches nothing is refused', async (t) => {
+  const ssh = [await saved(t, JSON.stringify({ web: ['web1', 'web2', 'web3'], canary: ['web3', 'db1'] }))]
+  const namesOf = async (flags: SshFlags): Promise<string> => (await loginsOf({ ssh, ...flags })).map((one) => one.split(' ')[0]).join()
+  assert.equal(await namesOf({ sshGroup: ['web:!canary'] }), 'web1,web2')
+  assert.equal(await namesOf({ sshGroup: ['&canary', 'web'] }), 'web3')
+  assert.equal(await namesOf({ sshExcept: ['web*'] }), 'db1')
+  assert.equal(await namesOf({ sshExcept: ['web:!canary'] }), 'web3,db1')
+  assert.equal(await namesOf({ sshExcept: ['canary:web1'] }), 'web2')
+  assert.equal(await namesOf({ ssh: ['web1,web2,db1'], sshExcept: ['web?'] }), 'db1')
+  await assert.rejects(namesOf({ sshGroup: ['web:!canry'] }), /with a group "canry"/)
+  await assert.rejects(namesOf({ sshExcept: ['wbe*'] }), /names wbe\*, which is not among/)
+  await assert.rejects(namesOf({ sshGroup: ['web[0]'] }), /by their position/)
+  await assert.rejects(namesOf({ sshGroup: ['~web('] }), /not a valid pattern/)
+})
+
+test('a value in JSON that cannot be used is an error, and never leads to another login', async (t) => {
+  const loginsWith = async (vars: object, flags: SshFlags = {}): Promise<string[]> =>
+    loginsOf({ ssh: [await saved(t, JSON.stringify({ web: { hosts: ['web1'], vars } }))], ...flags })
+  for (const key of ['ansible_host', 'ansible_user', 'ansible_port', 'ansible_ssh_common_args'])
+    for (const value of ['{{ other }}', { __ansible_vault: '$ANSIBLE_VAULT;1.1' }, ['a'], true])
+      await assert.rejects(loginsWith({ [key]: value }), new RegExp(`The host web1 of .* in ${key}`))
+  for (const args of ['-o "ProxyJump=a', 'bastion', '-J']) await assert.rejects(loginsWith({ ansible_ssh_args: args }), /an open quote/)
+  await assert.rejects(loginsWith({ ansible_ssh_executable: 'tsh' }), /by the program tsh/)
+  const flags = { sshCommand: 'ssh -J gate' }
+  assert.deepEqual(await loginsWith({ ansible_ssh_executable: 'tsh', ansible_ssh_args: '-J {{ gate }}' }, flags), ['web1 web1'])
+})
+
+test('one address behind two jump hosts is two machines, and other settings get a note unless a flag replaces them', async (t) => {
+  const vars = { ansible_host: '10.0.0.1', ansible_become: 'yes', ansible_password: 'secret' }
+  const site = (name: string): object => ({
+    hosts: [name],
+    vars: { ansible_ssh_common_args: `-ttJ ${name}-gate -o StrictHostKeyChecking=no` },
+  })
+  const ssh = [await saved(t, JSON.stringify({ all: { vars }, east: site('a'), west: site('b') }))]
+  const notes: string[] = []
+  assert.deepEqual(await loginsOf({ ssh }, notes), ['a 10.0.0.1 -o ProxyJump=a-gate', 'b 10.0.0.1 -o ProxyJump=b-gate'])
+  assert.match(notes.splice(0).join(), /StrictHostKeyChecking in ansible_ssh_common_args has no[^]*ansible_password[^]*ansible_become/)
+  await loginsOf({ ssh, sudo: true, askPassword: true }, notes)
+  assert.equal(notes.length, 1)
+})
+
+test('the error for a file that is no list does not repeat the values of its variables', async (t) => {
+  for (const text of ['web1 ansible_password=secret\nweb2', 'ansible_password: secret\nall:', 'web1 ansible_password=secret'])
+    await assert.rejects(loginsOf({ ssh: [await saved(t, text)] }), {
+      message: /^(?!.*secret).*Line 1 of .*ansible-inventory is not installed/,
+    })
 })

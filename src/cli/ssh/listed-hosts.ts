@@ -1,48 +1,49 @@
 /** Turns `--ssh`, `--ssh-group` and `--ssh-except` into the hosts of a command. */
 import { stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
-import { homedir } from 'node:os'
+import { fail } from '../../agent/base/errors.ts'
 import { targetsOf, type ListedHost, type SshTarget } from '../../ssh/shared/host-list.ts'
-import { readInputFile } from '../arguments/input-file.ts'
-import { entriesInList, entriesOf, listText } from '../arguments/saved-list.ts'
+import { entriesOf, withoutComments } from '../arguments/saved-list.ts'
 import type { Context } from '../client/context.ts'
-import { failure } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
+import { namesText } from '../terminal/outcome-view.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
+import { hostsMatching, type HostNames } from './host-patterns.ts'
+import { pathIn, readHosts, type Reading } from './host-source.ts'
 import type { SshFlags } from './program-ssh.ts'
 
-type Notes = Pick<Context, 'note'>
+/** A host that is left out, and the place that names it. */
+type Exception = Pick<SshTarget, 'host'> & Partial<SshTarget> & { readonly where: string }
 
-/** A value that matches this pattern is treated as a file, even if the file does not exist. None of these endings is a top-level domain. */
-const FILE_NAME = /^-$|^@|^(?!.*ssh:\/\/).*\/|\.(?:txt|csv|list|lst|ini|cfg|conf|ya?ml)$/i
 /** `HOSTS:PATH`, as scp takes it. A URL has two slashes there, and a relative path needs one, since it could be a port. */
-const SCP_TARGET = /^((?:\[[^\]]*\]|:\d+(?=[,:])|[^/:[])+):(?!\/\/)([/.~].*|[^:,/]*\/.*|)$/s
-/** JSON, a group or a variable of Ansible's INI format, or a key of its YAML format. */
-const INVENTORY =
-  /^\s*\{|^[ \t]*\[[a-z_][\w.-]*(?::children|:vars)?\][ \t]*(?:[#;].*)?$|^[^#;\n]*\sansible_\w+=|^[ \t]*(?:hosts|children|plugin):(?:\s|$)/im
-/** The words that Open MPI's host files have behind a host. */
-const MPI_WORDS = /[ \t]+(?:slots|max[_-]slots|cpu|count)[ \t]*=[ \t]*\d+/gi
-/** A line of pssh's host files: a host, and then a user. */
-const PSSH_LINE = /^([^\s@]+)\s+([a-z_][\w.-]*)$/i
+const SCP_TARGET = /^((?:ssh:\/\/|\[[^\]]*\]|:\d+(?=[,:\s])|[^/:[])+):(?!\/\/)(?:[/.~].*|[^:,/]*\/.*|)$/s
+const URL_WITH_PORT = /ssh:\/\/[^,/]*:\d+\//
+/** A wildcard or an operator of Ansible's patterns, or a single colon that no port follows. */
+const PATTERN = /[*?~!&]|^[\w.-]+:(?!\d+$)[\w.-]+(?::[\w.-]+)*$/
 
 /** Errors: usage, path-not-found, path-not-readable. */
-export async function listedTargets(context: Notes, { ssh = [], sshGroup = [], sshExcept = [] }: SshFlags): Promise<SshTarget[]> {
-  const lists = await Promise.all(ssh.map((value) => listedIn(context, value, '--ssh')))
+export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFlags): Promise<SshTarget[]> {
+  const { ssh = [], sshGroup = [], sshExcept = [] } = flags
+  const note = (sentence: string): void => context.note(`polycast: ${printable(sentence)}\n`)
+  const isInventory = sshGroup.length > 0 && ssh.length === 1
+  const lists = await Promise.all(ssh.map((value) => listedIn(value, { flag: '--ssh', isInventory, note })))
   const inventories = lists.flatMap((list) => (Array.isArray(list) ? [] : list))
-  const membersOf = (group: string): string[] | undefined =>
-    inventories.some((one) => one.has(group)) ? inventories.flatMap((one) => one.membersOf(group)) : undefined
-  const groups = sshGroup.flatMap((value) => entriesOf(value, true))
-  const unknown = sshGroup.length > 0 && groups.length === 0 ? '' : groups.find((group) => membersOf(group) === undefined)
-  if (unknown !== undefined) throw await failure('usage', { reason: `--ssh names no inventory with a group "${unknown}".` })
-  const exceptions = (await Promise.all(sshExcept.map((value) => exceptionsIn(context, value, membersOf)))).flat()
-  const leftOut = new Set(exceptions.map(({ target }) => target.host))
-  const listed = lists.flatMap((list) => (Array.isArray(list) ? list : list.hostsOf(groups, leftOut)))
-  const targets = targetsOf(listed)
-  // A slip in an exception would deliver to the very host that was to be spared.
-  const idle = exceptions.find(({ target, isTyped }) => isTyped && !membersOf(target.host) && !targets.some((one) => isMeant(target, one)))
-  if (idle !== undefined) throw await failure('usage', { reason: `--ssh-except names ${idle.target.host}, which is not among the hosts.` })
-  const kept = targets.filter((one) => !exceptions.some(({ target }) => isMeant(target, one)))
-  if (kept.length === 0) throw await failure('usage', { reason: 'No host is left of --ssh.' })
+  const names = namesOf(inventories, [])
+  const chosen = chosenBy(sshGroup, names)
+  const plain = targetsOf(lists.flatMap((list) => (Array.isArray(list) ? list : [])))
+  const allNames = namesOf(inventories, plain)
+  const exceptions = (await Promise.all(sshExcept.map((value) => exceptionsIn(value, allNames, flags, note)))).flat()
+  const leftOut = new Set(exceptions.map(({ host }) => host))
+  const wantedOf = (one: Inventory): string[] => (chosen ?? one.hosts).filter((name) => one.has(name) && !leftOut.has(name))
+  const listed = await Promise.all(lists.map(async (list) => (Array.isArray(list) ? list : list.loginsOf(wantedOf(list), flags, note))))
+  const targets = targetsOf(listed.flat())
+  // A slip in an exception would deliver to the very host that was to be spared. A file may name the hosts of other lists too.
+  const idle = exceptions.filter((exception) => !names.has(exception.host) && !targets.some((one) => isMeant(exception, one)))
+  const typed = idle.find(({ where }) => where === '--ssh-except')
+  if (typed !== undefined) throw fail('usage', { reason: notAmongHosts(typed.host) })
+  if (idle.length > 0) note(`These exceptions are not among the hosts, and leave out nothing: ${namesText(idle.map(({ host }) => host))}.`)
+  const kept = targets.filter((one) => !exceptions.some((exception) => isMeant(exception, one)))
+  if (kept.length === 0) throw fail('usage', { reason: 'No host is left of --ssh.' })
   return kept
 }
 
@@ -50,56 +51,58 @@ export async function listedTargets(context: Notes, { ssh = [], sshGroup = [], s
 export async function withScpDest<Flags extends SshFlags & { readonly dest?: string }>(flags: Flags): Promise<Flags> {
   const parts = await Promise.all((flags.ssh ?? []).map(async (value) => (await scpTargetOf(value)) ?? { hosts: value, dest: undefined }))
   const [dest, other] = new Set([flags.dest, ...parts.map((part) => part.dest)].filter((one) => one !== undefined))
-  if (other !== undefined)
-    throw await failure('usage', { reason: `A command has one destination, and this one names ${dest} and ${other}.` })
+  if (other !== undefined) throw fail('usage', { reason: `A command has one destination, and this one names ${dest} and ${other}.` })
   return { ...flags, ssh: parts.map(({ hosts }) => hosts), ...(dest !== undefined && { dest }) }
 }
 
+/** A colon in a comment begins no path, and neither does one in the name of a file that exists. */
 async function scpTargetOf(value: string): Promise<{ hosts: string; dest: string } | undefined> {
-  const [, hosts, path] = SCP_TARGET.exec(value) ?? []
-  return hosts === undefined || (await stat(value).catch(() => undefined)) !== undefined ? undefined : { hosts, dest: path || './' }
+  const end = SCP_TARGET.exec(withoutComments(value))?.[1]?.length
+  if (end === undefined || URL_WITH_PORT.test(value) || (await stat(pathIn(value)).catch(() => undefined)) !== undefined) return undefined
+  return { hosts: value.slice(0, end), dest: value.slice(end + 1) || './' }
 }
 
-function isMeant({ host, user, port }: SshTarget, target: SshTarget): boolean {
+async function listedIn(value: string, reading: Reading): Promise<ListedHost[] | Inventory> {
+  const { flag } = reading
+  const scp = await scpTargetOf(value)
+  // In a pattern, a tilde behind a colon begins a regular expression.
+  if (scp === undefined || (flag === '--ssh-except' && scp.dest.startsWith('~'))) return readHosts(value, reading)
+  throw fail('usage', { reason: `In this command, ${flag} takes no path. Write: ${flag} ${scp.hosts}` })
+}
+
+/** Within one inventory, a group wins over a host of the same name. */
+function namesOf(inventories: readonly Inventory[], plain: readonly SshTarget[]): HostNames {
+  const names = new Map(plain.map(({ host }) => [host, [host]]))
+  for (const { hosts, groups } of inventories)
+    for (const [name, members] of new Map<string, Iterable<string>>([...hosts.map((host) => [host, [host]] as const), ...groups]))
+      names.set(name, [...(names.get(name) ?? []), ...members])
+  return names
+}
+
+/** The hosts of `--ssh-group`; undefined without that flag. */
+function chosenBy(values: readonly string[], names: HostNames): string[] | undefined {
+  if (values.length === 0) return undefined
+  const patterns = values.flatMap((value) => entriesOf(value, true))
+  return [...hostsMatching(patterns.length === 0 ? [''] : patterns, names, (term) => `--ssh names no inventory with a group "${term}".`)]
+}
+
+async function exceptionsIn(value: string, names: HostNames, flags: SshFlags, note: Reading['note']): Promise<Exception[]> {
+  const list = await listedIn(value, { flag: '--ssh-except', isInventory: false, note })
+  const listed = Array.isArray(list) ? list : await list.loginsOf(list.hosts, flags, note)
+  const isPattern = ({ entry }: ListedHost): boolean => names.has(entry) || (PATTERN.test(entry) && isIP(entry) === 0)
+  const patterns = listed.filter(isPattern).map(({ entry }) => entry)
+  const matched = patterns.length === 0 ? [] : [...hostsMatching(patterns, names, notAmongHosts)]
+  return [
+    ...matched.map((host) => ({ host, where: '--ssh-except' })),
+    ...listed.flatMap((one) => (isPattern(one) ? [] : targetsOf([one]).map((target) => ({ ...target, where: one.where })))),
+  ]
+}
+
+function isMeant({ host, user, port }: Exception, target: SshTarget): boolean {
   const isNamed = [target.host, target.name].some((name) => name.toLowerCase() === host.toLowerCase())
   return isNamed && (user === undefined || user === target.user) && (port === undefined || port === (target.port ?? 22))
 }
 
-/** A file of exceptions may be empty, or name the hosts of other lists too. */
-async function exceptionsIn(
-  context: Notes,
-  value: string,
-  membersOf: (group: string) => string[] | undefined,
-): Promise<{ target: SshTarget; isTyped: boolean }[]> {
-  const list = await listedIn(context, value, '--ssh-except')
-  return (Array.isArray(list) ? list : list.hostsOf([], new Set())).flatMap((listed) => {
-    const entries = membersOf(listed.entry)?.map((entry) => ({ ...listed, entry })) ?? [listed]
-    return entries.flatMap((one) => targetsOf([one])).map((target) => ({ target, isTyped: listed.where === '--ssh-except' }))
-  })
-}
-
-async function listedIn(context: Notes, value: string, flag: '--ssh' | '--ssh-except'): Promise<ListedHost[] | Inventory> {
-  const scp = await scpTargetOf(value)
-  if (scp !== undefined) throw await failure('usage', { reason: `In this command, ${flag} takes no path. Write: ${flag} ${scp.hosts}` })
-  const path = value.replace(/^@/, '').replace(/^~(?=\/)/, homedir)
-  const found = await stat(path).catch(() => undefined)
-  // A local directory may have the same name as a host, so only a slash makes it an inventory.
-  const isFile = FILE_NAME.test(value) || found?.isDirectory() === false
-  const name = !isFile ? flag : path === '-' ? 'standard input' : path
-  const note = (sentence: string): void => context.note(`polycast: ${printable(sentence)}\n`)
-  const isFolder = isFile && found?.isDirectory() === true
-  const text = isFolder ? '' : await listText(isFile ? await readInputFile(path) : Buffer.from(value), name)
-  if (isFolder || (isFile && INVENTORY.test(text)))
-    return (await import('../../ssh/operator/ansible-inventory.ts')).readInventory(name, path, text, note)
-  const lines = await entriesInList(Buffer.from(text.replaceAll(MPI_WORDS, '')), name)
-  if (lines.length === 0 && flag === '--ssh')
-    throw await failure('usage', { reason: `${isFile ? `The list ${name}` : name} has no hosts.` })
-  const [first = '', ...rest] = lines[0]?.entries ?? []
-  // A line of /etc/hosts names one machine twice.
-  if (isFile && lines.length === 1 && isIP(first) !== 0 && rest.length > 0 && rest.every((entry) => isIP(entry) === 0))
-    note(`${first} and ${rest.join(', ')} in ${name} count as separate hosts.`)
-  const listed = lines.flatMap(({ entries, where }) => entries.map((entry) => ({ entry, where: isFile ? where : name })))
-  const withUser = listed.find(({ entry }) => PSSH_LINE.test(entry))
-  if (withUser !== undefined) note(`${withUser.where} has a second word, which is taken as the user, as in pssh.`)
-  return listed.map(({ entry, where }) => ({ entry: entry.replace(PSSH_LINE, '$2@$1'), where }))
+function notAmongHosts(name: string): string {
+  return `--ssh-except names ${name}, which is not among the hosts.`
 }

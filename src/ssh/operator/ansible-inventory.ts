@@ -1,104 +1,133 @@
 /**
- * Reads an Ansible inventory in the JSON of `ansible-inventory --list`. Any other form is given to that program, because only Ansible
- * knows its plugins and the precedence of its variables.
+ * Reads an Ansible inventory. The JSON that `ansible-inventory --list` and inventory scripts print needs no Ansible. That program turns
+ * any other form into this one.
  */
-import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
-import { errnoOf } from '../../agent/base/errno.ts'
 import { fail } from '../../agent/base/errors.ts'
-import { asRecord } from '../../core/lib/unknown-values.ts'
+import { asRecord, isRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import type { ListedHost } from '../shared/host-list.ts'
+import { loginOf, textOf, unevaluated, type LoginFlags, type Variables } from './ansible-login.ts'
+import { configuredVariables, evaluate, listInventory, type InventorySource } from './ansible-programs.ts'
 
-const MAX_JSON_BYTES = 256 * 1024 * 1024
-const SSH_CONNECTION = /(?:^|\.)(?:ssh|smart|paramiko(?:_ssh)?|libssh)$/
-/** Variables that change how Ansible logs in, and have no effect here. */
-const IGNORED = /^ansible_(?:ssh_)?(?:private_key_file|pass|password|args|common_args|extra_args)$/
+interface Group {
+  readonly hosts: readonly string[]
+  readonly children: readonly string[]
+  readonly variables: Variables
+}
 
-/** `text` is the content of the file at `path`, and `name` is for messages. Errors: usage. */
-export async function readInventory(name: string, path: string, text: string, note: (sentence: string) => void): Promise<Inventory> {
-  const json = text.trimStart().startsWith('{') ? text : await askAnsible(name, path)
-  try {
-    return new Inventory(asRecord(JSON.parse(json)), name, note)
-  } catch (error) {
-    // The parser's message quotes the text, which may hold passwords.
-    throw fail('usage', { reason: `${name} is not the JSON of ansible-inventory --list.` }, error)
-  }
+/** `text` is the content of the source. `problem` begins the error if Ansible cannot read it. Errors: usage. */
+export async function readInventory(source: InventorySource, text: string, problem: string): Promise<Inventory> {
+  const own = Inventory.of(parseJson(text), source.name)
+  if (own !== undefined) return own
+  const output = await listInventory(source, problem)
+  // Plugins may print before the JSON.
+  const listed = Inventory.of(parseJson(output.slice(output.search(/^\{/m))), source.name, source)
+  if (listed !== undefined) return listed
+  throw fail('usage', { reason: `${problem} The output of ansible-inventory is not the JSON that was expected.` })
 }
 
 export class Inventory {
-  readonly #groups: Map<string, Record<string, unknown>>
-  readonly #variables: Record<string, unknown>
-  readonly #hosts: ReadonlySet<string>
-  readonly #where: string
-  readonly #note: (sentence: string) => void
+  readonly hosts: readonly string[]
+  /** The hosts of each group, with those of the groups below it. */
+  readonly groups: ReadonlyMap<string, ReadonlySet<string>>
+  /** The groups that have variables, from the weakest to the strongest. */
+  readonly #ranked: [string, Group][]
+  readonly #variables: Variables
+  readonly #name: string
+  /** The source, if Ansible has read it. */
+  readonly #source: InventorySource | undefined
 
-  constructor({ _meta: meta, ...groups }: Record<string, unknown>, where: string, note: (sentence: string) => void) {
-    this.#groups = new Map(Object.entries(groups).map(([name, group]) => [name, asRecord(group)]))
-    this.#variables = asRecord(asRecord(meta)['hostvars'])
-    this.#hosts = new Set([...this.#groups.values()].flatMap((group) => textsOf(group['hosts'])))
-    this.#where = where
-    this.#note = note
+  /** Undefined if the JSON has another form than that of Ansible's script plugin. */
+  static of(json: unknown, name: string, source?: InventorySource): Inventory | undefined {
+    if (!isRecord(json)) return undefined
+    const { _meta: meta, ...rest } = json
+    const groups = new Map(Object.entries(rest).flatMap(([key, value]) => groupOf(value).map((group) => [key, group] as const)))
+    return groups.size < Object.keys(rest).length ? undefined : new Inventory(groups, asRecord(asRecord(meta)['hostvars']), name, source)
   }
 
-  /** Whether a group or a host has this name. An empty group appears only as the child of another. */
-  has(name: string): boolean {
-    const isChild = (): boolean => [...this.#groups.values()].some((group) => textsOf(group['children']).includes(name))
-    return this.#groups.has(name) || this.#hosts.has(name) || isChild()
+  private constructor(groups: ReadonlyMap<string, Group>, variables: Variables, name: string, source: InventorySource | undefined) {
+    const hostsIn = (names: Iterable<string>): Set<string> => new Set([...names].flatMap((group) => groups.get(group)?.hosts ?? []))
+    const below = (top: string): Set<string> => {
+      const found = new Set([top])
+      for (const group of found) for (const child of groups.get(group)?.children ?? []) found.add(child)
+      return found
+    }
+    // An empty group appears only as the child of another.
+    const names = new Set([...groups].flatMap(([group, { children }]) => [group, ...children]))
+    const grouped = hostsIn([...names].filter((group) => group !== 'all' && group !== 'ungrouped'))
+    this.hosts = [...hostsIn(names)]
+    this.groups = new Map([...names].map((group) => [group, hostsIn(below(group))] as const))
+      .set('all', new Set(this.hosts))
+      .set('ungrouped', new Set(this.hosts.filter((host) => !grouped.has(host))))
+    this.#ranked = ranked(groups)
+    this.#variables = variables
+    this.#name = name
+    this.#source = source
   }
 
-  /** The hosts of a group and of the groups below it. A host's name stands for that host. */
-  membersOf(name: string): string[] {
-    if (name === 'all') return [...this.#hosts]
-    if (!this.#groups.has(name)) return this.#hosts.has(name) ? [name] : []
-    const below = new Set([name])
-    for (const group of below) for (const child of textsOf(this.#groups.get(group)?.['children'])) below.add(child)
-    return [...below].flatMap((group) => textsOf(this.#groups.get(group)?.['hosts']))
+  has(host: string): boolean {
+    return this.groups.get('all')!.has(host)
   }
 
-  /** The hosts of these groups, or all if there are none. Errors: usage. */
-  hostsOf(groups: readonly string[], leftOut: ReadonlySet<string>): ListedHost[] {
-    const all = new Set(groups.length === 0 ? this.#hosts : groups.flatMap((group) => this.membersOf(group)))
-    const names = [...all].filter((name) => !leftOut.has(name))
-    const ignored = new Set(names.flatMap((name) => Object.keys(asRecord(this.#variables[name])).filter((key) => IGNORED.test(key))))
-    if (ignored.size > 0)
-      this.#note(`${[...ignored].join(', ')} in ${this.#where} has no effect here; see --ssh-command and --password-file.`)
-    return names.map((name) => this.#listed(name))
-  }
-
-  #listed(name: string): ListedHost {
-    const variables = asRecord(this.#variables[name])
-    const [host = name, user, port, connection = 'ssh'] = ['host', 'user', 'port', 'connection'].map(
-      (key) => textOf(variables[`ansible_ssh_${key}`]) ?? textOf(variables[`ansible_${key}`]),
+  /** The logins of these hosts. Errors: usage. */
+  async loginsOf(names: readonly string[], flags: LoginFlags, note: (sentence: string) => void): Promise<ListedHost[]> {
+    const hosts = names.map((name) => ({
+      name,
+      where: `The host ${name.replace(/:.*@/s, ':…@')} of ${this.#name}`,
+      variables: this.#variablesOf(name),
+    }))
+    const wanted = new Map(
+      hosts.map(({ name, variables }) => [name, unevaluated(variables)] as const).filter(([, keys]) => keys.length > 0),
     )
-    const where = `The host ${name} of ${this.#where}`
-    if (!SSH_CONNECTION.test(connection))
-      throw fail('usage', { reason: `${where} is reached by ${connection}, not by ssh. Leave it out with --ssh-except or --ssh-group.` })
-    const place = port === undefined ? host : `${host.includes(':') ? `[${host}]` : host}:${port}`
-    return { entry: user === undefined ? place : `${user}@${place}`, where, name }
+    const [configured, values] = await Promise.all([
+      configuredVariables().catch((error: unknown) => {
+        if (this.#source !== undefined) throw error
+        // JSON needs no Ansible, so a broken installation does not stop it.
+        note((error as Error).message)
+        return {}
+      }),
+      this.#source && wanted.size > 0 ? evaluate(this.#source, wanted) : undefined,
+    ])
+    const notes = new Set(this.hosts.length === 0 ? ['Ansible would find no hosts in this inventory.'] : [])
+    const logins = hosts.map((host) => {
+      const variables = { ...host.variables, ...values?.get(host.name) }
+      return loginOf({ ...host, variables }, configured, flags, (sentence) => notes.add(sentence))
+    })
+    for (const sentence of notes) note(`${this.#name}: ${sentence}`)
+    return logins
+  }
+
+  #variablesOf(host: string): Variables {
+    const inherited = this.#ranked.flatMap(([name, { variables }]) => (this.groups.get(name)!.has(host) ? [variables] : []))
+    return Object.assign({}, ...inherited, asRecord(this.#variables[host])) as Variables
   }
 }
 
-async function askAnsible(name: string, path: string): Promise<string> {
-  const advice = 'Give --ssh the output of: ansible-inventory -i FILE --list'
-  if (path === '-') throw fail('usage', { reason: `The list on standard input looks like an Ansible inventory. ${advice}` })
-  const env = { ...process.env, ANSIBLE_INVENTORY_UNPARSED_FAILED: 'true', ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED: 'true' }
-  try {
-    const running = promisify(execFile)('ansible-inventory', [`--inventory=${path}`, '--list'], { env, maxBuffer: MAX_JSON_BYTES })
-    running.child.stdin?.end()
-    return (await running).stdout
-  } catch (error) {
-    // Ansible's own message quotes the faulty line, which may hold a password.
-    const reason = errnoOf(error) === 'ENOENT' ? 'is not installed' : 'cannot read it'
-    throw fail('usage', { reason: `${name} looks like an Ansible inventory, and ansible-inventory ${reason}. ${advice}` }, error)
+/** A group may be a plain list of its hosts. The result is empty if the value is no group. */
+function groupOf(value: unknown): Group[] {
+  const group = Array.isArray(value) ? { hosts: value } : value
+  if (!isRecord(group)) return []
+  const { hosts = [], children = [], vars: variables = {} } = group
+  const isKnown = Object.keys(group).length === 0 || ['hosts', 'children', 'vars'].some((key) => key in group)
+  const [hostNames, childNames] = [hosts, children].map((list) => (list === null ? [] : textsOf(list)))
+  return isKnown && hostNames && childNames ? [{ hosts: hostNames, children: childNames, variables: asRecord(variables) }] : []
+}
+
+function textsOf(list: unknown): string[] | undefined {
+  const texts = Array.isArray(list) ? list.map(textOf) : undefined
+  return texts?.every((text) => text !== undefined) ? texts : undefined
+}
+
+/** Ansible applies the variables of groups in the order of their depth, then of their priority, then of their names. */
+function ranked(groups: ReadonlyMap<string, Group>): [string, Group][] {
+  const depths = new Map([...groups.keys()].map((name) => [name, name === 'all' ? 0 : 1]))
+  // Each round goes one level down. The limit ends a circle of groups.
+  let level = new Set([...groups.keys()].filter((name) => name !== 'all'))
+  for (let depth = 2; level.size > 0 && depth <= groups.size; depth++) {
+    level = new Set([...level].flatMap((name) => groups.get(name)?.children ?? []))
+    for (const name of level) depths.set(name, depth)
   }
-}
-
-/** Ansible wraps the texts that come from plugins. */
-function textOf(value: unknown): string | undefined {
-  const plain = asRecord(value)['__ansible_unsafe'] ?? value
-  return typeof plain === 'string' || typeof plain === 'number' ? String(plain) : undefined
-}
-
-function textsOf(values: unknown): string[] {
-  return Array.isArray(values) ? values.flatMap((value) => textOf(value) ?? []) : []
+  const priorityOf = ({ variables }: Group): number => Number(variables['ansible_group_priority'] ?? 1)
+  return [...groups]
+    .filter(([, { variables }]) => Object.keys(variables).length > 0)
+    .toSorted(([a, one], [b, other]) => depths.get(a)! - depths.get(b)! || priorityOf(one) - priorityOf(other) || (a < b ? -1 : 1))
 }

@@ -110,7 +110,11 @@ function named(logins: readonly Login[]): SshTarget[] {
 }
 
 function noHost(entry: string, where: string): Error {
-  const shown = entry.replace(/^((?:ssh:\/\/)?[^:@]*:)(?!\/\/).*@/s, '$1…@').slice(0, 200)
+  // A password may stand before the host, or be the value of an inventory's variable.
+  const shown = entry
+    .replace(/^((?:ssh:\/\/)?[^:@]*:)(?!\/\/).*@/s, '$1…@')
+    .replace(/(=|:[\s"']).+/s, '$1…')
+    .slice(0, 200)
   return fail('usage', {
     reason: `${where} has "${shown}", which is not a host such as web1, deploy@web1:2222 or web[01-40].`,
   })
