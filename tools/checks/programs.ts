@@ -42,7 +42,15 @@ export const FEATURES_PROGRAMS: Programs = {
 }
 
 export const INTEROP_PROGRAMS: Programs = {
-  debian: { ...NAMESPACES, ...COMPRESSORS, ...SHELLS, xfs_io: 'xfsprogs', btrfs: 'btrfs-progs' },
+  debian: {
+    ...NAMESPACES,
+    ...COMPRESSORS,
+    ...SHELLS,
+    xfs_io: 'xfsprogs',
+    btrfs: 'btrfs-progs',
+    ansible: 'ansible-core',
+    ssh: 'openssh-client',
+  },
   services: { ...ENGINE_HOST, ...ENGINES, ...PLAYERS, ...SERVERS },
   conda: { minio: 'minio-server', hf: 'huggingface_hub hf-xet pip', uv: 'uv' },
 }
