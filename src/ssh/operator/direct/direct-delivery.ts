@@ -260,8 +260,7 @@ export class DirectDelivery {
     const { record, path, user } = destination
     const { contentId } = await source.ids
     if (source.attributes.hasSeveralSources === true && steps[0]!.action === 'make') this.#warnIfClosed(path, steps[0]!.rights.mode)
-    const timing = this.#lock.isInside ? retiming : ''
-    const script = stage.forgetting() + (isCleaning ? removingRecords(record, user.uid) : recording) + this.#lock.releasing() + timing
+    const script = stage.forgetting() + (isCleaning ? removingRecords(record, user.uid) : recording) + this.#lock.releasing(retiming)
     const answer = script === '' ? undefined : await this.#shell.ask('the writing of the record', script, { paths: steps.length })
     if (source.isTree && answer?.one('unrecorded') === 'yes') this.#warnings.add(UNRECORDED)
     const { bytes, wireBytes, isCompressed } = this.#sent

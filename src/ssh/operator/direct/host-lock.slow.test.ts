@@ -31,7 +31,7 @@ function assertBuild(host: LocalHost, build: string): void {
 }
 
 /** Runs `work` once, after the first batch of a delivery. */
-function midway(work: () => Promise<unknown>): LocalWish['watch'] {
+function midway(work: () => Promise<unknown>): NonNullable<LocalWish['watch']> {
   let working: Promise<unknown> | undefined
   return { sent: async () => void (await (working ??= work())) }
 }

@@ -56,11 +56,6 @@ export class HostLock {
         : ''
   }
 
-  /** Whether the lock lies inside the destination, so that its release changes that directory's time. */
-  get isInside(): boolean {
-    return this.#isHeld && this.#place!.name === lockNameOf('')
-  }
-
   /**
    * Waits until no other writer is at work, and takes the lock if it `isWanted` or if there was one. Returns false if the destination may
    * have changed since its survey, which began at `surveyedAt` of `Date.now`. Errors: ssh-lost.
@@ -97,13 +92,17 @@ export class HostLock {
     return this.#isHeld ? `${this.#renewing(workMs)} || { say overtaken yes; exit 1; }\n` : ''
   }
 
-  /** Shell code that releases the lock. The caller runs it as part of its next script. */
-  releasing(): string {
-    const script = this.#isHeld ? this.#leaving(this.#place!) : ''
+  /**
+   * Shell code that releases the lock durably. The caller runs it as part of its next script. `retiming` follows if the lock lies inside
+   * the destination, because its removal changes that directory's time.
+   */
+  releasing(retiming: string = ''): string {
+    const place = this.#isHeld ? this.#place : undefined
     this.#place = undefined
     this.#isHeld = false
     this.#shell.atExit('lock', '')
-    return script
+    if (place === undefined) return ''
+    return `${this.#leaving(place)}${place.name === lockNameOf('') ? retiming : ''}flush ${shellWord(place.home)} 2>/dev/null || sync\n`
   }
 
   /** Errors: ssh-lost. */
