@@ -56,6 +56,7 @@ function waiter({ command, timeoutMs }: DirectHook, call: HookCall, hasSetsid: b
   const starting = shellWord('echo began $$ $PPID >&4; exec /bin/sh -c "$1" 4>&-')
   return `hook() {
   export ${variables.join(' ')}
+  # shellcheck disable=SC2016
   exec ${hasSetsid ? 'setsid ' : ''}/bin/sh -c ${starting} sh ${shellWord(command)} 4>&1 >&3 2>&3 3>&-
 }
 waiter() {
