@@ -84,10 +84,10 @@ export class DeliveryView {
         return
       case 'error':
         this.#tellLateReceipts(event.delivery)
-        if (this.#context.sshAdvice !== undefined) this.#context.print(unfinishedLines(event.delivery))
+        if (this.#context.isOverSsh) this.#context.print(unfinishedLines(event.delivery))
         this.#context.note(warningLines(event.delivery))
         this.#context.print(summary(event.delivery, this.#context.isVerbose))
-        this.#context.note(explain({ ...event.error, advice: this.#context.sshAdvice?.[event.error.code] ?? event.error.advice }))
+        this.#context.note(explain(this.#context.advised({ error: event.error }).error))
         return
     }
     this.#context.live.draw(() => this.#lines())
@@ -96,7 +96,7 @@ export class DeliveryView {
   #take(delivery: DeliveryInfo): void {
     this.#totalBytes = delivery.totalBytes
     this.#sentBytes = delivery.sentBytes
-    this.#receiptLine = receiptLines(this.#context.isVerbose, delivery, this.#context.sshAdvice && Infinity)
+    this.#receiptLine = receiptLines(this.#context.isVerbose, delivery, this.#context.isOverSsh ? Infinity : undefined)
     this.#tellNews(delivery)
     for (const member of delivery.members) {
       this.#members.set(member.name, member)

@@ -5,6 +5,7 @@ import { appendTo } from '../../core/lib/multimaps.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { formatBytes, formatLines } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
+import { hasSshAdvice } from './ssh-advice.ts'
 
 /** Replaces advice that would name the options or commands of an installed agent. */
 export const SSH_ADVICE: Readonly<Record<string, string>> = {
@@ -52,7 +53,7 @@ export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<strin
 function cureOf({ code, advice, params }: ErrorBody): string | undefined {
   // A hook's name is its flag and the hash of its command.
   const [, flag] = (code === 'hook-failed' && /^(before|once|check|then)-/.exec(String(params['name']))) || []
-  if (flag === undefined) return ADVISED.test(code) ? advice : SSH_ADVICE[code]
+  if (flag === undefined) return ADVISED.test(code) || hasSshAdvice(code) ? advice : undefined
   const isLate = String(params['problem']).startsWith('ran longer')
   return `${params['name']} is the command of --${flag}.${isLate ? ' --hook-timeout allows it more time.' : ''}`
 }
