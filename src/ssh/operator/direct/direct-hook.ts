@@ -2,8 +2,8 @@
  * Runs the command of a hook in a host's shell, as agent/deliveries/releases/hooks.ts does: with the same variables, a time limit, and
  * the end of its output. The hook is over when its shell ends, so a daemon that keeps the output open holds nothing up.
  *
- * The script is a pipeline. `waiter` runs the hook, `watchdog` ends it at the timeout, and `reader` sends its output to the operator. Neither
- * of the last two is a child of the hook, because a program may wait until it has no child left. The watchdog ends the output with this line:
+ * The script is a pipeline. `waiter` runs the hook, `watchdog` ends it at the timeout, and `reader` sends its output to the operator.
+ * None of them is a child of the hook, because a program may wait until it has no child left. The watchdog ends the output with this line:
  *
  *     ending = ( "in-time" / "late" ) " " [ exit-code / signal-name ] " end-of-" MARK LF
  */
@@ -12,6 +12,7 @@ import { MAX_OUTPUT_BYTES, resultOf, variablesOf, type HookCall } from '../../..
 import { NOT_SHOWN, OutputLines } from '../../../agent/deliveries/releases/output-lines.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import type { Listener } from '../../shared/remote-shell.ts'
+import { hookWord } from '../../shared/safe-programs.ts'
 import type { HostShell } from './host-shell.ts'
 
 export interface DirectHook {
@@ -49,7 +50,7 @@ export async function runHook(shell: HostShell, hook: DirectHook, call: HookCall
 
 /**
  * Runs the hook with its output on descriptor 3, and tells the watchdog of its start, its end and each second. The hook runs in the
- * foreground, because a job in the background ignores SIGINT and SIGQUIT. With setsid it leads a group, so the timeout ends all its processes.
+ * foreground, because a job in the background ignores SIGINT and SIGQUIT. With setsid it leads a group, which the timeout ends as a whole.
  */
 function waiter({ command, timeoutMs }: DirectHook, call: HookCall, hasSetsid: boolean): string {
   const variables = Object.entries(variablesOf(call)).map(([name, value]) => `${name}=${shellWord(value)}`)
@@ -57,7 +58,7 @@ function waiter({ command, timeoutMs }: DirectHook, call: HookCall, hasSetsid: b
   return `hook() {
   export ${variables.join(' ')}
   # shellcheck disable=SC2016
-  exec ${hasSetsid ? 'setsid ' : ''}/bin/sh -c ${starting} sh ${shellWord(command)} 4>&1 >&3 2>&3 3>&-
+  exec ${hasSetsid ? 'setsid ' : ''}/bin/sh -c ${starting} sh ${hookWord(command)} 4>&1 >&3 2>&3 3>&-
 }
 waiter() {
   (sleep ${(timeoutMs % 1000) / 1000} || sleep 1; while echo tick && sleep 1; do :; done) 2>/dev/null 3>&- &
