@@ -7,7 +7,7 @@ import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { TemporaryCluster, type ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
 import { LateReceipts, type RelayedDelivery } from '../../ssh/operator/sending/late-receipts.ts'
-import { overSsh } from '../../ssh/operator/sending/ssh-events.ts'
+import { overSsh, type SshCommand } from '../../ssh/operator/sending/ssh-events.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
 import { viewOf } from '../deliveries/delivery-view.ts'
@@ -42,12 +42,19 @@ export async function inCluster(
   }
 }
 
-/** Shows a delivery that all hosts get by the relayed way, and returns the exit code. */
-export async function showOverSsh(context: Context, cluster: TemporaryCluster, id: string, order?: SendOrder): Promise<number> {
+/** Shows a delivery that all hosts get by the relayed way, and returns the exit code. `timeoutMs` is that of the whole command. */
+export async function showOverSsh(
+  context: Context,
+  cluster: TemporaryCluster,
+  id: string,
+  order?: SendOrder,
+  timeoutMs?: number,
+): Promise<number> {
   const show = viewOf(context)
   const { name: origin } = await context.api.json('GET /v1/agent')
-  const { code, ended } = await followToEnd(context, cluster, id, order, (event) => show(overSsh(event, { origin, wayOf: () => 'relay' })))
-  if (!context.isJson) context.note(closingNotes(ended, cluster.sites))
+  const command: SshCommand = { origin, timeoutMs, wayOf: () => 'relay' }
+  const { code, ended } = await followToEnd(context, cluster, id, order, (event) => show(overSsh(event, command)))
+  if (!context.isJson) context.note(closingNotes(context.advised(ended), cluster.sites))
   if (code !== 0) await tellWhoRunsWhat(context, ended)
   return code
 }

@@ -7,22 +7,6 @@ import { formatBytes, formatLines } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { hasSshAdvice } from './ssh-advice.ts'
 
-/** Replaces advice that would name the options or commands of an installed agent. */
-export const SSH_ADVICE: Readonly<Record<string, string>> = {
-  cancelled: 'Run the command again: hosts are not sent the files that they have.',
-  'delivery-paused':
-    'The other hosts have not switched. Fix the cause and run the command again; --max-failed allows failures, except on the host of --once. polycast undo DEST --ssh … rolls a release back.',
-  'delivery-partial': 'Fix the causes and run the command again: hosts are not sent the files that they have.',
-  'delivery-timeout': 'Run the command again, perhaps with more time: it goes on where it has stopped.',
-  'hook-unknown':
-    "This login does not have the release's command, as after a rebuild or a colleague's release. Give it to the undo with --then or --before.",
-  'release-history-unreadable':
-    'If it belongs to another login, share the destination: chgrp GROUP DEST, chmod 2775 DEST, and one more release by that login. Remove only a damaged file.',
-  'path-not-found': 'Check the path.',
-  'no-space': 'Free space there. If that is not the disk of the destination, --ssh-cache names a folder on another one.',
-  'dest-not-writable': 'Hosts write as the login user. Give that user access, add --sudo, or log in as another one: USER@HOST.',
-}
-
 /** The errors whose usual advice also applies over ssh. */
 const ADVISED = /^(?:ssh-.*|host-unfit|dest-missing-directory|dest-exists-as-directory)$/
 

@@ -74,7 +74,7 @@ async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hook
       throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
     await keepKeys(given, options, context)
     const order = await withId(await confirmLosses(context, given, given))
-    return showOverSsh(context, cluster, order.id, { ...order, timeoutMs, requireAll: true })
+    return showOverSsh(context, cluster, order.id, { ...order, timeoutMs, requireAll: true }, order.timeoutMs)
   })
 }
 

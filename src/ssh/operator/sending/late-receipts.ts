@@ -1,6 +1,7 @@
 /**
- * Waits for the receipts of relayed hosts that were running a hook when their delivery timed out or was cancelled. The coordinator counts such
- * a host as failed, but the hook goes on, and the command waits for it. So the command reports the host's own receipt, as on the direct way.
+ * Waits for the receipts of relayed hosts that were running a hook when their delivery timed out or was cancelled. The coordinator counts
+ * such a host as failed, but the hook goes on, and the command waits for it. So the command reports the host's own receipt, as on the
+ * direct way.
  */
 import { awakeClock } from '../../../agent/base/time/clock.ts'
 import { pause } from '../../../agent/base/waiting.ts'
@@ -43,8 +44,8 @@ export class LateReceipts {
   }
 
   /**
-   * Shows the remaining receipts and the last event. A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled, which
-   * tells the hosts that still await their turn. A rollout that failures have paused is still shown as paused.
+   * Shows the remaining receipts and the last event. A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled,
+   * which tells the hosts that still await their turn. A rollout that failures have paused is still shown as paused.
    */
   async end(): Promise<{ last: LastEvent; ended: DeliveryInfo }> {
     const { info, cancel, settle, isLost } = this.#delivery

@@ -54,7 +54,7 @@ export class SendReport {
       ...(rateBytesPerSec > 0 && { rateBytesPerSec }),
       ...(priority && { priority }),
     }
-    this.#command = { origin, wayOf: (host) => this.#ways.get(host) }
+    this.#command = { origin, timeoutMs, wayOf: (host) => this.#ways.get(host) }
     this.#show = show
   }
 

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { fail, serialiseError } from '../../../agent/base/errors.ts'
 import { placedFiles, preview, receipt, type Receipt } from '../../../agent/deliveries/orders/receipt-fields.ts'
 import { overSsh } from './ssh-events.ts'
 
@@ -9,4 +10,10 @@ test("a receipt over ssh has multicastBytes, and its fields in the order of an a
   const { multicastBytes: _multicastBytes, ...given } = { ...whole, files, preview: previewed } as unknown as Receipt
   const { receipt: shown } = overSsh({ event: 'receipt', id: 'send-1', receipt: given }, { origin: 'operator', wayOf: () => 'direct' })
   assert.deepEqual([shown, shown.files!, shown.preview!].map(Object.keys), fields.with(0, ['sshWay', ...fields[0]!]))
+})
+
+test("a relayed host that times out names the command's timeout, although its cluster had only the rest of that time", () => {
+  const [rest, whole] = [882, 2000].map((timeoutMs) => serialiseError(fail('delivery-timeout', { timeoutMs, have: 1, total: 2 })))
+  const event = { event: 'receipt', id: 'send-1', receipt: { member: 'web1', error: rest } as Receipt } as const
+  assert.deepEqual(overSsh(event, { origin: 'operator', timeoutMs: 2000, wayOf: () => 'relay' }).receipt.error, whole)
 })
