@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util'
 import { addressesOfHosts, cli, makeFile, median, onBed, parseBytes, readyOrder, spread, startAgents, stop, wrongCopies } from '../bed.mjs'
 import { touchMemory } from '../touched-memory.mjs'
 
-const LAST_RELEASE = '38dd63f0'
+const LAST_RELEASE = 'ffe55930'
 const MAX_RATIO = 1.05
 /** Short deliveries vary more, so they get more turns. */
 const ROWS = [
