@@ -1227,6 +1227,13 @@ export const ERRORS = {
     exitCode: 3,
     isRetryable: true,
   },
+  'dest-busy': {
+    message: 'Timed out while {operator} was still deploying to {path} on {host}. Nothing was changed.',
+    advice: 'Run the command again when that one has ended, or give a longer --timeout.',
+    status: 504,
+    exitCode: 3,
+    isRetryable: true,
+  },
   'delivery-partial': {
     message: '{failed} of {members} members do not have it: {names}.',
     advice:

@@ -1,5 +1,6 @@
 /** `undo` and `releases` with `--ssh`. Each runs the usual command against a temporary cluster of the hosts. */
 import { posix } from 'node:path'
+import { waitingAt } from '../../ssh/operator/cluster/release-turn.ts'
 import type { TemporaryCluster } from '../../ssh/operator/cluster/temporary-cluster.ts'
 import type { Context } from '../client/context.ts'
 import { asFailure, explain, failure, hasCode } from '../client/failure.ts'
@@ -52,14 +53,16 @@ function atDestination(
   run: (context: Context, dest: string, cluster: TemporaryCluster, timeoutMs: number) => Promise<number>,
 ): Promise<number> {
   const releaseDest = posix.normalize(fromHome(given)).replace(/(?<=.)\/$/, '')
-  return withOwnContext(flags, async (context) =>
-    inCluster(context, await commandSettings(context, flags), { ...job, releaseDest }, (cluster, timeoutMs) =>
+  return withOwnContext(flags, async (context) => {
+    const settings = await commandSettings(context, flags)
+    const turn = job.undoSteps && { onWait: waitingAt(releaseDest, settings) }
+    return inCluster(context, { ...settings, ...turn }, { ...job, releaseDest }, (cluster, timeoutMs) =>
       run(context, releaseDest, cluster, timeoutMs).catch(async (error: unknown) => {
         if (!hasCode(error, 'delivery-not-found', 'release-not-found')) throw error
-        for (const one of cluster.failures.values()) context.note(explain((await asFailure(one)).body))
+        for (const one of cluster.failures.values()) context.note(explain(context.advised({ error: (await asFailure(one)).body }).error))
         const { what, id = releaseDest } = (await asFailure(error)).body.params
         throw await failure('release-not-found', { what: what ?? `${id === releaseDest ? '' : `${id} `}to ${releaseDest}`, variant: 'ssh' })
       }),
-    ),
-  )
+    )
+  })
 }

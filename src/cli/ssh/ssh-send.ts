@@ -6,6 +6,7 @@ import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
+import { waitingAt } from '../../ssh/operator/cluster/release-turn.ts'
 import { Logins } from '../../ssh/operator/logins.ts'
 import type { SendingSettings } from '../../ssh/operator/sending/host-sending.ts'
 import type { SshWay } from '../../ssh/operator/sending/ssh-events.ts'
@@ -69,7 +70,9 @@ async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hook
   // A host that is down counts against --max-failed, so a rollout has to know of it before its first batch.
   const job = { ...hooked, ...(await placesOf(given)), mayBeginEarly: (given.batch ?? given.maxFailed ?? given.once) === undefined }
   await refuseEmptyRelease(given)
-  return inCluster(context, await commandSettings(context, options), job, async (cluster, timeoutMs) => {
+  const settings = await commandSettings(context, options)
+  const turn = job.releaseDest !== undefined && given.dryRun !== true && { onWait: waitingAt(job.releaseDest, settings) }
+  return inCluster(context, { ...settings, ...turn }, job, async (cluster, timeoutMs) => {
     if (cluster.history.some(({ id }) => id === given.id))
       throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
     await keepKeys(given, options, context)

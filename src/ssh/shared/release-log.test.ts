@@ -28,9 +28,23 @@ test('when other users may write the log, its entries count, and a warning says 
   assert.match(warnings.join(), /commands in .* are ignored, because other users may write it/)
 })
 
-for (const [cause, spoil, skip] of [
-  ['it is damaged', (file: string) => writeFileSync(file, '{"entries":['), false],
-  ['it belongs to the user 4321', (file: string) => chownSync(file, 4321, 4321), process.getuid?.() !== 0 && 'NOT RUN: it needs root'],
+const NEEDS_ROOT = process.getuid?.() !== 0 && 'NOT RUN: it needs root'
+
+const damagedIn = (file: string): string => `The history in ${file} is ignored, because it is damaged.`
+const othersIn = (file: string): string =>
+  `Another history exists in ${file}, for releases made as the user 4321. This command neither lists nor undoes them.`
+
+test("the login that has the usual log is told of another login's second one", { skip: NEEDS_ROOT }, async (t) => {
+  const { dest, file } = await withOneRelease(t)
+  const second = join(dest, '.polycast-orders-4321.json')
+  copyFileSync(file, second)
+  chownSync(second, 4321, 4321)
+  assert.deepEqual((await readReleaseLog(dest)).warnings, [othersIn(second)])
+})
+
+for (const [cause, spoil, warningOf, skip] of [
+  ['it is damaged', (file: string) => writeFileSync(file, '{"entries":['), damagedIn, false],
+  ['it belongs to the user 4321', (file: string) => chownSync(file, 4321, 4321), othersIn, NEEDS_ROOT],
 ] as const)
   test(`when a log cannot be used because ${cause}, it is named, and later releases go into a second one`, { skip }, async (t) => {
     const { dest, file } = await withOneRelease(t)
@@ -39,29 +53,25 @@ for (const [cause, spoil, skip] of [
     await add(dest, 2)
     const { entries, warnings } = await readReleaseLog(dest)
     assert.deepEqual([readFileSync(file, 'utf8'), entries.map(({ id }) => id)], [before, ['v2']])
-    assert.deepEqual(warnings, [`The history in ${file} is ignored, because ${cause}.`])
+    assert.deepEqual(warnings, [warningOf(file)])
   })
 
-test(
-  "in a group's destination, the entries of other logins count, and no commands are shared",
-  { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' },
-  async (t) => {
-    const { dest, file } = await withOneRelease(t)
-    chmodSync(dest, 0o2775)
-    await add(dest, 2)
-    const [own, others] = [0, 4321].map((uid) => join(dest, `.polycast-orders-${uid}.group.json`)) as [string, string]
-    assert.doesNotMatch(readFileSync(own, 'utf8'), /restart/)
-    assert.deepEqual([statSync(own).mode & 0o777, statSync(file).mode & 0o777], [0o640, 0o600])
-    const read = async (): Promise<unknown[]> => {
-      const { entries, hooks, warnings } = await readReleaseLog(dest)
-      return [entries.length, hooks, warnings.length]
-    }
-    copyFileSync(file, others)
-    chownSync(file, 4321, 4321)
-    assert.deepEqual(await read(), [0, {}, 2], "a file with another user's number is named, and not used")
-    chownSync(others, 4321, 4321)
-    assert.deepEqual(await read(), [2, {}, 0])
-    chmodSync(dest, 0o2777)
-    assert.deepEqual(await read(), [0, {}, 1], 'a directory that is open to all has no group')
-  },
-)
+test("in a group's destination, the entries of other logins count, and no commands are shared", { skip: NEEDS_ROOT }, async (t) => {
+  const { dest, file } = await withOneRelease(t)
+  chmodSync(dest, 0o2775)
+  await add(dest, 2)
+  const [own, others] = [0, 4321].map((uid) => join(dest, `.polycast-orders-${uid}.group.json`)) as [string, string]
+  assert.doesNotMatch(readFileSync(own, 'utf8'), /restart/)
+  assert.deepEqual([statSync(own).mode & 0o777, statSync(file).mode & 0o777], [0o640, 0o600])
+  const read = async (): Promise<unknown[]> => {
+    const { entries, hooks, warnings } = await readReleaseLog(dest)
+    return [entries.length, hooks, warnings.length]
+  }
+  copyFileSync(file, others)
+  chownSync(file, 4321, 4321)
+  assert.deepEqual(await read(), [0, {}, 2], "a file with another user's number is named, and not used")
+  chownSync(others, 4321, 4321)
+  assert.deepEqual(await read(), [2, {}, 0])
+  chmodSync(dest, 0o2777)
+  assert.deepEqual(await read(), [0, {}, 1], 'a directory that is open to all has no group')
+})

@@ -18,6 +18,8 @@ import { writeAside } from '../../outputs/disk/write-aside.ts'
 import { HISTORY } from '../../outputs/release-links.ts'
 
 const LOG_NAME = '.polycast-orders'
+/** The names of the logins' own files. */
+const OWN_LOG = /^\.polycast-orders(?:-\d+)?\.json$/
 /** The name of a login's entries for its group. The number is its user id. */
 const GROUP_LOG = /^\.polycast-orders-(\d+)\.group\.json$/
 /** The most logins whose entries are read, and the largest file of one. The entries must fit into one message to the operator. */
@@ -41,23 +43,44 @@ export interface FoundLog extends ReleaseLog {
 /** Reads the log of a destination, with the entries of the group's other logins. The commands are only ever this user's own. */
 export async function readReleaseLog(dest: string): Promise<FoundLog> {
   const others = await readOthersEntries(dest)
-  const own = await readOwnLog(dest, others.users)
+  const own = await readOwnLog(dest)
+  const unshared = await unsharedLogs(dest, others.users)
   const entries = historyOf(new Map([...others.entries, ...own.entries].map((entry) => [entry.id, entry])).values())
-  return { ...own, entries, warnings: [...own.warnings, ...others.warnings] }
+  return { ...own, entries, warnings: [...own.warnings, ...others.warnings, ...unshared] }
 }
 
 /**
  * The commands in a log run as this user, so they are dropped if another user could have written them. A file that is damaged or belongs to
- * another user is never overwritten: this user then keeps a second one beside it. No warning is needed if that user is one of `sharing`.
+ * another user is never overwritten: this user then keeps a second one beside it.
  */
-async function readOwnLog(dest: string, sharing: readonly number[] = []): Promise<FoundLog> {
+async function readOwnLog(dest: string): Promise<FoundLog> {
   const path = join(dest, `${LOG_NAME}.json`)
   const usual = await readFrom(path)
   if (!('fault' in usual)) return usual
   const second = await readFrom(join(dest, `${LOG_NAME}-${process.getuid?.()}.json`))
   if ('fault' in second) return { entries: [], hooks: {}, path: undefined, warnings: [usual.fault, second.fault] }
+  // `unsharedLogs` names the file of another user.
+  return (await otherOwnerOf(path)) === undefined ? { ...second, warnings: [usual.fault, ...second.warnings] } : second
+}
+
+/** A sentence for each history of another user who is not among `sharing`. That user's releases are in no list and no undo of this one. */
+async function unsharedLogs(dest: string, sharing: readonly number[]): Promise<string[]> {
+  // In a destination that cannot be listed, the usual file can still be found by its name.
+  const names = (await readdir(dest).catch(() => [`${LOG_NAME}.json`])).filter((name) => OWN_LOG.test(name))
+  const sentences: string[] = []
+  for (const path of names.slice(0, MAX_LOGINS).map((name) => join(dest, name))) {
+    const owner = await otherOwnerOf(path)
+    if (owner === undefined || sharing.includes(owner)) continue
+    const whose = owner === 0 ? 'root or with --sudo' : `the user ${owner}`
+    sentences.push(`Another history exists in ${path}, for releases made as ${whose}. This command neither lists nor undoes them.`)
+  }
+  return sentences
+}
+
+/** Undefined if the file is missing, or is this user's. */
+async function otherOwnerOf(path: string): Promise<number | undefined> {
   const owner = (await lstat(path).catch(() => undefined))?.uid
-  return owner !== undefined && sharing.includes(owner) ? second : { ...second, warnings: [usual.fault, ...second.warnings] }
+  return owner === process.getuid?.() ? undefined : owner
 }
 
 async function readOthersEntries(dest: string): Promise<{ entries: ArchivedRelease[]; users: number[]; warnings: string[] }> {

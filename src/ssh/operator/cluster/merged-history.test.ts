@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ArchivedRelease } from '../../../agent/deliveries/orders/destinations/archived-release.ts'
+import { desiredOf } from '../../../core/delivery/destination/release-history.ts'
 import { planUndo } from '../../../core/delivery/destination/undo-plan.ts'
-import { mergedHistory } from './merged-history.ts'
+import { listedHistory, mergedHistory } from './merged-history.ts'
 
 function release(rank: number, more: Partial<ArchivedRelease> = {}): ArchivedRelease {
   return {
@@ -31,6 +32,19 @@ test('a merged entry selects the hosts whose logs contain it, and takes its most
 test('an undo returns to the common release after a canary, and with new hosts in the list', () => {
   assert.equal(targetOf({ a: [release(1), release(2)], b: [release(1)], c: [release(1)] }), 'c1')
   assert.equal(targetOf({ a: [release(1), release(2)], b: [], c: [] }), 'c1')
+})
+
+test('an undo returns to a release that has missed a host, since it was meant for that host too', () => {
+  const all = [release(1), release(2, { isComplete: false }), release(3)]
+  assert.equal(targetOf({ a: all, b: all, c: [release(1), release(3)] }), 'c2')
+})
+
+test('in a list, the newest release or undo is desired on all hosts, however few of them have got it', () => {
+  const old = [release(1), release(2)]
+  for (const newest of [release(3), release(3, { undoes: 'v2', contentId: 'c1', isComplete: false })]) {
+    const history = listedHistory('/srv/app', new Map(Object.entries({ a: [...old, newest], b: old, c: old, d: [] })))
+    assert.deepEqual(desiredOf(history), { ...newest, dest: '/srv/app', selector: 'all' })
+  }
 })
 
 test('one host cannot make an undo bring its own content to the others', () => {
