@@ -76,8 +76,8 @@ export async function followToEnd(
   const receipts = new LateReceipts(delivery, show)
   const hear = (event: DeliveryEvent): void => receipts.hear(event)
   await follow(context, id, order, hear, () => undefined)
-  const { last, ended } = await receipts.end()
-  return { code: context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1), ended }
+  const last = await receipts.end()
+  return { code: context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1), ended: last.delivery }
 }
 
 /**

@@ -47,7 +47,7 @@ export class LateReceipts {
    * Shows the remaining receipts and the last event. A delivery over ssh cannot be resumed later. If it has not ended, it is cancelled,
    * which tells the hosts that still await their turn. A rollout that failures have paused is still shown as paused.
    */
-  async end(): Promise<{ last: LastEvent; ended: DeliveryInfo }> {
+  async end(): Promise<LastEvent> {
     const { info, cancel, settle, isLost } = this.#delivery
     const heard = this.#last
     let ended = heard?.delivery.endedAt === undefined ? await cancel() : heard.delivery
@@ -63,7 +63,7 @@ export class LateReceipts {
     for (const { name, receipt } of last.delivery.members)
       if (receipt !== undefined && !this.#shown.has(name)) this.#show({ event: 'receipt', id: ended.id, receipt })
     this.#show(last)
-    return { last, ended }
+    return last
   }
 }
 
