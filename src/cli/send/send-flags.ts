@@ -125,6 +125,7 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   keep: OF_RELEASE,
   shared: OF_RELEASE,
   before: { ...OF_RELEASE, ...HOOK, direct: RELEASING.direct },
+  // oxlint-disable-next-line unicorn/no-thenable -- it is the flag --then, and its row is no function
   then: HOOK,
   once: {
     ...OF_RELEASE,
@@ -191,6 +192,7 @@ const OWN_FILES = agentsOnly('it describes the agent of this machine, and each h
 
 /** The other commands with `--ssh` follow the table too. These are their further flags, and those that mean something else there. */
 export const OTHER_FLAGS: Readonly<Record<string, Readonly<Record<string, FlagRow>>>> = {
+  // oxlint-disable-next-line unicorn/no-thenable -- it is the flag --then, and its row is no function
   undo: { before: UNDO_HOOK, then: UNDO_HOOK, dest: sshOnly('a cluster finds a release by its id alone', LEAVE_OUT) },
   releases: { all: SEND_FLAGS.requireInventory },
   up: { name: OWN_FILES, data: OWN_FILES, config: OWN_FILES },

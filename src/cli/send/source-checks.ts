@@ -7,8 +7,6 @@ import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
 import { Failure, failure } from '../client/failure.ts'
 import { formatDuration, printable } from '../terminal/formatting.ts'
-import { idleFlagNotes } from './flag-rules.ts'
-import type { SendOptions } from './send.ts'
 
 /** Gives an order, and returns its receipts. */
 type Receipts = (order: SendOrder) => Promise<Receipt[]>
@@ -24,11 +22,8 @@ const ANSWER_MS = 15_000
 const READING_MS = 500
 
 /** Warns of flags that have no effect: those that the table names, an empty `--dest`, and `--include` although nothing is excluded. */
-export async function warnOfIdleFlags(
-  context: Context,
-  { source, dest, exclude = [] }: SendOrder,
-  flags: Omit<SendOptions, 'to'>,
-): Promise<void> {
+export async function warnOfIdleFlags(context: Context, { source, dest, exclude = [] }: SendOrder, flags: object): Promise<void> {
+  const { idleFlagNotes } = await import('./flag-rules.ts')
   for (const note of idleFlagNotes(source, flags)) context.note(`polycast: ${note}\n`)
   if (dest === '') context.note('polycast: --dest is empty, so members write the source under its own name\n')
   if (exclude.length === 0 || !exclude.every((rule) => rule.startsWith('!'))) return

@@ -1,7 +1,6 @@
 /** The flags of the commands that work over ssh. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { collect } from '../arguments/shared-flags.ts'
-import { refuseByWay } from '../send/flag-rules.ts'
 
 export interface SshFlags {
   readonly ssh?: readonly string[]
@@ -57,7 +56,10 @@ export function addSshFlags(command: Command, ...further: Option[]): Command {
     ...further,
   ]
   for (const option of [hosts.argParser(collect), ...dependent]) command.addOption(option.helpGroup(GROUP))
-  return command.hook('preAction', () => refuseByWay(command.name(), command.opts()))
+  return command.hook('preAction', async () => {
+    const { refuseByWay } = await import('../send/flag-rules.ts')
+    await refuseByWay(command.name(), command.opts())
+  })
 }
 
 function portOf(text: string): number {
