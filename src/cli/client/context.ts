@@ -29,8 +29,6 @@ export class Context {
   readonly live: LiveLines
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly interrupted: AbortSignal
-  /** Set when the command runs over ssh. Maps error codes to advice that replaces the usual advice, which assumes an installed agent. */
-  readonly sshAdvice: Readonly<Record<string, string>> | undefined
   readonly #options: CommonOptions & SshFlags
   readonly #apis: readonly ApiClient[]
   #api: ApiClient
@@ -40,10 +38,9 @@ export class Context {
   /** Aborts when the command has ended. */
   readonly closed: AbortSignal = this.#closing.signal
 
-  private constructor(apis: readonly ApiClient[], options: CommonOptions, sshAdvice?: Context['sshAdvice']) {
+  private constructor(apis: readonly ApiClient[], options: CommonOptions) {
     const { json = false, verbose = false } = options
     this.#options = options
-    this.sshAdvice = sshAdvice
     this.#apis = apis
     this.#api = apis[0]!
     this.isJson = json
@@ -77,8 +74,8 @@ export class Context {
    * Creates the context for a command that starts its own agent and then passes it to `useAgent`. The environment variables and files that
    * point to an existing cluster are ignored.
    */
-  static async overSsh(options: CommonOptions, advice: NonNullable<Context['sshAdvice']> = {}): Promise<Context> {
-    return new Context([await ApiClient.at(DEFAULT_API)], options, advice)
+  static async overSsh(options: CommonOptions): Promise<Context> {
+    return new Context([await ApiClient.at(DEFAULT_API)], options)
   }
 
   async useAgent(url: string): Promise<void> {

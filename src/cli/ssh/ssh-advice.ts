@@ -8,7 +8,7 @@ const ADVICE: Readonly<Record<string, (flags: SshFlags) => string>> = {
   'delivery-paused': () =>
     'The other hosts have not switched. Fix the cause and run the command again; --max-failed allows failures, except on the host of --once. polycast undo DEST --ssh … rolls a release back.',
   'delivery-partial': () => 'Fix the causes and run the command again: hosts are not sent the files that they have.',
-  'delivery-timeout': () => 'Run the command again, or give it more time: hosts are not sent the files that they have.',
+  'delivery-timeout': () => 'Run the command again, perhaps with more time: it goes on where it has stopped.',
   'hook-unknown': () =>
     "This login does not have the release's command, as after a rebuild or a colleague's release. Give it to the undo with --then or --before.",
   'release-history-unreadable': () =>
