@@ -129,7 +129,10 @@ function meaningOf(result: CliResult): object {
   const events = all.flatMap((one): object[] =>
     one.event === 'progress' ? [] : [one.event === 'started' ? { ...one, delivery: { ...one.delivery, ...unread } } : one],
   )
-  const text = JSON.stringify({ code: result.code, events, lines }, (key, value: unknown) => (OF_THE_RUN.test(key) ? undefined : value))
+  // The API documents that the size of a relayed dry run is that of the source's fingerprints.
+  const isDryRun = result.stdout.includes('"isDryRun":true')
+  const isLeftOut = (key: string): boolean => OF_THE_RUN.test(key) || (isDryRun && key === 'totalBytes')
+  const text = JSON.stringify({ code: result.code, events, lines }, (key, value: unknown) => (isLeftOut(key) ? undefined : value))
   return JSON.parse(text.replaceAll(/by-(?:direct|relay)/g, 'DEST')) as object
 }
 

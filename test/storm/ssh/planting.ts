@@ -1,4 +1,5 @@
 /** The tricks of the unprivileged user `other`, who owns an application's files and wants root's. */
+import { dirname } from 'node:path'
 import type { Random } from '#src/core/lib/random.js'
 import type { Site } from './site.ts'
 import { GUARDED, OPEN_FOLDERS, TRACE, type SshWorld } from './ssh-world.ts'
@@ -38,10 +39,16 @@ export async function plantLink(site: Site, host: Host): Promise<Cause | undefin
   const { path, target, cause } = site.random.pick(LINKS[site.story.shape])
   const link = site.path + path
   site.note(`on ${host}, other links ${link} to ${GUARDED}${target}`)
-  // Root may have made the entry and its folder. The owner of the site can still rename the topmost one, and make another.
-  await site.world.run(host, 'root', `chown -hR other: ${site.path}`)
-  await site.world.run(host, 'other', `rm -rf ${link}; ln -s ${GUARDED}${target} ${link}`)
+  // The folders of releases are root's. The user could only rename one, so root removes the entry instead.
+  await site.world.run(host, 'root', `rm -rf ${link}; ln -s ${GUARDED}${target} ${link}; chown -h other: ${link} ${dirname(link)}`)
   return cause
+}
+
+/** Lets the commands reach the site through a link of its owner, which root has to follow. */
+export async function useOwnLink(site: Site): Promise<void> {
+  site.dest = `${site.path}-link`
+  site.note(`other links ${site.dest} to its own site`)
+  await site.world.runOnAll('other', `ln -s site ${site.dest}`)
 }
 
 /** Keeps exchanging the site's folders, including Polycast's hidden ones, for links to root's files. The result stops that. */

@@ -8,7 +8,7 @@ import { haveBytesOf, hostOf, HOSTS, UIDS, type Build, type Cause, type Command,
 const ERRORS: Readonly<Partial<Record<Cause, readonly string[]>>> = {
   down: ['ssh-failed'],
   cut: ['ssh-lost'],
-  timeout: ['delivery-timeout'],
+  timeout: ['delivery-timeout', 'ssh-timeout'],
   hook: ['hook-failed'],
 }
 

@@ -57,12 +57,15 @@ export class Site {
   readonly owner: User
   /** The directory on the hosts. Its parent has the same owner. */
   readonly path: string
+  /** The path by which commands name it. */
+  dest: string
 
   private constructor(world: SshWorld, random: Random, name: string, shape: Shape, owner: User) {
     this.world = world
     this.random = random
     this.owner = owner
     this.path = `/srv/${name}/site`
+    this.dest = this.path
     this.story = { name, shape, site: this.path.slice(1), builds: [], rounds: [], notes: [] }
   }
 
@@ -112,13 +115,13 @@ export class Site {
   }
 
   /** Root gives its files to the site's owner, so that the owner's logins can replace them. */
-  send({ login, way = this.random.pick(WAYS), build = this.newBuild(), flags = [], ...wishes }: Wishes): Intent {
+  send({ login, way = chance(this.random, 0.6) ? 'direct' : 'relay', build = this.newBuild(), flags = [], ...wishes }: Wishes): Intent {
     const { shape } = this.story
     const { writer } = LOGINS[login]
     const owner = writer !== 'root' ? undefined : this.owner === 'root' ? wishes.owner : this.owner
     const isDeleting = wishes.isDeleting === true && (shape === 'directory' || shape === 'several')
     const names = [...build.tree.keys()].filter((name) => !name.includes('/')).map((name) => `${build.name}/${name}`)
-    const target = shape === 'file' || shape === 'several' ? [...names, '--dest', `${this.path}/`] : [build.name, '--dest', this.path]
+    const target = shape === 'file' || shape === 'several' ? [...names, '--dest', `${this.dest}/`] : [build.name, '--dest', this.dest]
     const index = shape === 'release' ? 'index' : `${this.path}/index`
     const words = [
       ...['send', ...target, ...loginWords(login), ...flags],
@@ -133,7 +136,7 @@ export class Site {
   }
 
   about(kind: 'undo' | 'releases', login: Login): Intent {
-    return { kind, words: [kind, this.path, ...loginWords(login)], writer: LOGINS[login].writer }
+    return { kind, words: [kind, this.dest, ...loginWords(login)], writer: LOGINS[login].writer }
   }
 
   /** Runs the commands at the same time. */

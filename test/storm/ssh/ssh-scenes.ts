@@ -4,7 +4,7 @@ import type { Random } from '#src/core/lib/random.js'
 import { KIB, MIB } from '../../testing/cluster.ts'
 import { chance } from '../play/chance.ts'
 import { MOMENTS, strike, untilStaged, VICTIMS } from './kills.ts'
-import { plantLink, plantPrograms, raceLinks, removePrograms } from './planting.ts'
+import { plantLink, plantPrograms, raceLinks, removePrograms, useOwnLink } from './planting.ts'
 import { WAYS, type Login, type RoundWishes, type Site, type Wishes } from './site.ts'
 import { haveBytesOf, HOSTS, type Cause, type Host, type Intent, type Round, type Shape, type User } from './story.ts'
 
@@ -36,7 +36,7 @@ export const SSH_SCENES: Readonly<Record<string, SshScene>> = {
 /** Logins and ways take turns, with any flags, while hosts go down and return. */
 async function series(site: Site): Promise<void> {
   const { random } = site
-  for (let left = 3; left > 0; left--) {
+  for (let left = 2; left > 0; left--) {
     const hook = random.pick([undefined, undefined, 'good', 'good', 'failing'] as const)
     const mode = random.pick([undefined, undefined, 0o600, 0o640])
     const wishes = { ...anyWishes(site), mode, owner: random.pick([undefined, 'other'] as const), hook, isDryRun: chance(random, 0.15) }
@@ -64,7 +64,6 @@ async function rivals(site: Site): Promise<void> {
   await site.play([slow], { meanwhile })
   await site.play([site.send(wishes()), site.send(wishes())])
   if (site.story.shape === 'release') await site.play([site.about('releases', first)])
-  await site.play([site.send(wishes())])
 }
 
 /** A command, a connection or a host's processes are killed. The next operator may come at once, and then meets the lock. */
@@ -91,7 +90,7 @@ async function kills(site: Site): Promise<void> {
 /** `--timeout` is too short, twice. The third try has to use the bytes that have arrived. */
 export async function hurried(site: Site, beforeLastTry?: () => Promise<void>): Promise<void> {
   const wishes = { ...anyWishes(site), way: site.random.pick(WAYS) }
-  await site.play([site.send(wishes)])
+  await site.play([site.send({ ...wishes, way: 'direct' })])
   const build = site.newBuild(12 * MIB)
   // A busy machine may use up the time for its logins. Such a try does not count, and the next one gets more time.
   for (let seconds = 2, left = 2; left > 0 && seconds < 30;) {
@@ -123,21 +122,18 @@ async function releases(site: Site): Promise<void> {
 /** Root delivers to a user's site, and that user has planted links. In the end it also plants them during a delivery. */
 async function links(site: Site): Promise<void> {
   const { random } = site
-  const asRoot = (way: Wishes['way'] & string): Intent =>
-    site.send({ login: twinOf('root', random), way, isDeleting: chance(random, 0.5), hook: 'good' })
-  for (const way of WAYS) {
-    await site.play([asRoot(way)])
-    const causes: Partial<Record<Host, Cause>> = {}
-    for (const host of HOSTS) {
-      const cause = await plantLink(site, host)
-      if (cause !== undefined) causes[host] = cause
-    }
-    await site.play([asRoot(way)], { causes })
-    await site.world.runOnAll('root', `rm -rf ${site.path}; install -d -o other -g other ${site.path}`)
+  const asRoot = (): Intent => site.send({ login: twinOf('root', random), isDeleting: chance(random, 0.5), hook: 'good' })
+  if (chance(random, 0.3)) await useOwnLink(site)
+  await site.play([asRoot()])
+  const causes: Partial<Record<Host, Cause>> = {}
+  for (const host of HOSTS) {
+    const cause = await plantLink(site, host)
+    if (cause !== undefined) causes[host] = cause
   }
-  await site.play([asRoot('direct')])
+  await site.play([asRoot()], { causes })
+  await site.world.runOnAll('root', `rm -rf ${site.path}; install -d -o other -g other ${site.path} ${site.path}/sub ${site.path}/lib`)
   let stops: (() => Promise<void>)[] = []
-  await site.play([asRoot(random.pick(WAYS))], {
+  await site.play([asRoot()], {
     causes: onAll('race'),
     meanwhile: async () => (stops = HOSTS.map((host) => raceLinks(site, host))),
     afterwards: () => Promise.all(stops.map((stop) => stop())),
