@@ -8,7 +8,7 @@ import { Context } from '../client/context.ts'
 import { fromHome, hostSettings, warnOfTilde } from './host-settings.ts'
 
 async function namesOf(...ssh: string[]): Promise<string[]> {
-  const context = await Context.overSsh({}, {})
+  const context = await Context.overSsh({})
   const { targets } = await hostSettings(context, { ssh }).finally(() => context.close())
   return targets.map(({ name }) => name)
 }
@@ -33,7 +33,7 @@ test('a missing list is not taken for a host, and an empty one is refused', asyn
 })
 
 test('while hosts wait for the program, the status line counts the bytes that were sent for it', async (t) => {
-  const context = await Context.overSsh({}, {})
+  const context = await Context.overSsh({})
   t.after(() => context.close())
   let status: readonly string[] = []
   t.mock.method(context.live, 'draw', (lines: () => readonly string[]) => (status = lines()))
@@ -52,7 +52,7 @@ test('a tilde and a dot mean the home directory on the host', () => {
 
 test("a line of /etc/hosts and another user's tilde keep their meaning, and get a warning", async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'polycast-hosts-'))
-  const context = await Context.overSsh({}, {})
+  const context = await Context.overSsh({})
   t.after(() => context.close())
   t.after(() => rm(folder, { recursive: true }))
   const notes: string[] = []

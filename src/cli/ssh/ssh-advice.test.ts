@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ERRORS, type ErrorRow } from '../../agent/base/error-table.ts'
-import { fail } from '../../agent/base/errors.ts'
+import type { ErrorRow } from '../../agent/base/error-table.ts'
+import { failure } from '../client/failure.ts'
 import { adviceOverSsh } from './ssh-advice.ts'
 
-test('no advice of the table says to add a flag that was given', () => {
+test('no advice of the table says to add a flag that was given', async () => {
+  const { ERRORS } = await import('../../agent/base/error-table.ts')
   const flags = { sudo: true, passwordFile: 'secret', release: true, force: true, mkdir: true, sshCache: '/cache', upload: true }
   for (const [code, row] of Object.entries<ErrorRow>(ERRORS))
     for (const { advice = '' } of [row, ...Object.values(row.variants ?? {})])
@@ -14,11 +15,12 @@ test('no advice of the table says to add a flag that was given', () => {
       )
 })
 
-test('advice keeps the flags that were not given, and assumes no agent', () => {
-  const denied = fail('ssh-failed', { host: 'web1', reason: 'Permission denied', variant: 'login' })
+test('advice keeps the flags that were not given, and assumes no agent', async () => {
+  const { body: denied } = await failure('ssh-failed', { host: 'web1', reason: 'Permission denied', variant: 'login' })
   assert.equal(adviceOverSsh(denied, {}), denied.advice)
   assert.equal(adviceOverSsh(denied, { askPassword: true }), 'Check the user and the key. For a passphrase, use ssh-add.')
   assert.match(adviceOverSsh({ code: 'dest-not-writable', advice: '' }, {}), /add --sudo/)
   assert.match(adviceOverSsh({ code: 'dest-not-writable', advice: '' }, { sudoUser: 'www' }), /^Hosts write as www/)
-  assert.doesNotMatch(adviceOverSsh(fail('cancelled', { reason: 'Ctrl-C' }), {}), /Agents/)
+  const { body: cancelled } = await failure('cancelled', { reason: 'Ctrl-C' })
+  assert.doesNotMatch(adviceOverSsh(cancelled, {}), /Agents/)
 })

@@ -42,7 +42,7 @@ test('when the first host has another password and the second accepts, all other
 test('a host that is lost or hangs passes its turn on', async () => {
   const { clock, tries, end } = await asking()
   assert.equal(await end(), 2)
-  await clock.advance(5000)
+  clock.advance(5000)
   await nextTurn()
   assert.equal(tries.length, 3)
 })

@@ -1,8 +1,8 @@
 /**
  * A POSIX shell on a host, at the other end of the system's ssh (docs/specs/23-ssh.md §1).
  *
- * The login shell may be csh or fish, so it gets only the words `exec /bin/sh`. Scripts then travel on standard input, where no other user of
- * the host can read them. Lines with a random mark frame each answer, so a login script may print anything.
+ * The login shell may be csh or fish, so it gets only the words `exec /bin/sh`. Scripts then travel on standard input, where no other
+ * user can read them. Lines with a random mark frame each answer, so a login script may print anything.
  *
  * A shell reads ahead. So input for a script is sent only once the script runs, and the next script only once it has ended. After each
  * script the shell exits unless the next line is the mark. Input that a script has left unread therefore never runs as commands.

@@ -14,8 +14,8 @@ import { splitWindowsCommand } from './windows-command.ts'
 const CONFIGURATION_MS = 5000
 
 /**
- * Starts ssh with `/bin/sh` as the remote command. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`. On Windows
- * it is only split into words. Errors: ssh-failed.
+ * Starts ssh with `/bin/sh` as the remote command. `sshCommand` is a command line of this machine's shell, as in `GIT_SSH_COMMAND`.
+ * On Windows it is only split into words. Errors: ssh-failed.
  */
 export function startSsh(target: SshTarget, sshCommand: string, wishes: OptionWishes): ChildProcessWithoutNullStreams {
   const { host, user, port } = target
