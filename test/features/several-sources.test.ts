@@ -149,6 +149,24 @@ test('several sources', async (t) => {
     assert.ok(fs.existsSync(member.received('kept/app.conf/own')))
   })
 
+  await t.test('with --delete a directory does not take the releases under its name, and other releases do not hinder it', async () => {
+    const [app, other] = ['app', 'other'].map((name) => path.join(open, name)) as [string, string]
+    for (const directory of [app, other]) write(path.join(directory, 'index'), 'index')
+    for (const way of [ways['agent']!, ways['direct']!]) {
+      assert.equal((await way.send(app, '--dest', 'srv/app', '--mkdir', '--release')).code, 0)
+      assert.match((await way.send(conf, app, '--dest', 'srv/', '--delete')).stdout, /dest-has-releases/)
+      assert.equal((await way.send(conf, other, '--dest', 'srv/', '--delete')).code, 0)
+      assert.ok(fs.existsSync(way.at('srv/app/current/index')))
+    }
+  })
+
+  await t.test("the machine's link in the place of a source is followed, as at the destination of a single one", async () => {
+    write(member.received('linked/real.conf'), 'old')
+    fs.symlinkSync('real.conf', member.received('linked/app.conf'))
+    assert.equal((await ways['agent']!.send(conf, jar, '--dest', 'linked/')).code, 0)
+    assert.equal(fs.readFileSync(member.received('linked/real.conf'), 'utf8'), 'conf')
+  })
+
   await t.test('a watch follows a link among them, and members keep a source that goes missing', async (inner) => {
     const watch = sender.startCli('send', conf, jar, '--to', 'member', '--dest', 'watched/', '--watch', '--pause', '100ms')
     inner.after(() => watch.kill('SIGKILL'))

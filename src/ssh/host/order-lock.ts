@@ -5,11 +5,18 @@
  * The lock lies in the destination. Before the first release it lies in the nearest directory above, where later commands look too.
  */
 import { randomBytes } from 'node:crypto'
-import { dirname, join, relative, resolve } from 'node:path'
-import { Directory } from '../../outputs/disk/directory.ts'
+import { dirname, relative, resolve } from 'node:path'
+import type { Directory } from '../../outputs/disk/directory.ts'
 import { lookAt } from '../../outputs/disk/look.ts'
-import { trustedRealPath } from '../../outputs/disk/planted.ts'
+import { openTrusted } from '../../outputs/disk/planted.ts'
 import { DestinationLock, lockNameOf } from '../../outputs/locks/destination-lock.ts'
+
+interface PlacedLock {
+  readonly home: Directory
+  readonly name: string
+  readonly lock: DestinationLock
+  isHeld: boolean
+}
 
 /** Ends the wait for a lock. Its message is the holder's name. */
 class Busy extends Error {}
@@ -17,8 +24,8 @@ class Busy extends Error {}
 export class OrderLock {
   readonly #dest: string
   readonly #command: string
-  /** By their paths. They outlast a try, because a dead holder is told by how long its entry has been seen. */
-  readonly #locks = new Map<string, { readonly home: Directory; readonly lock: DestinationLock; isHeld: boolean }>()
+  /** By their directories. They outlast a try, because a dead holder is told by how long its entry has been seen. */
+  readonly #locks = new Map<string, PlacedLock>()
 
   /** `command` is a name that no other command has. */
   constructor(dest: string, command: string) {
@@ -30,12 +37,11 @@ export class OrderLock {
   async tryTake(): Promise<string | undefined> {
     let isNearest = true
     for (let above = this.#dest, below = ''; above !== below; below = above, above = dirname(above)) {
-      const real = await trustedRealPath(above).catch(() => undefined)
-      if (real === undefined) continue
-      const name = lockNameOf(`orders/${relative(above, this.#dest)}`)
-      const isNeeded = isNearest || (await lookAt(join(real, name)).catch(() => undefined)) !== undefined
+      const one = this.#locks.get(above) ?? (await this.#open(above))
+      if (one === undefined) continue
+      const isNeeded = isNearest || (await lookAt(one.home.at(one.name)).catch(() => undefined)) !== undefined
       isNearest = false
-      const holder = isNeeded ? await this.#tryIn(real, name) : undefined
+      const holder = isNeeded ? await holderAfterTry(one) : undefined
       // Another host of this command has the lock if the two share the destination.
       if (holder !== undefined && holder !== this.#command) return holder
     }
@@ -55,24 +61,25 @@ export class OrderLock {
     for (const { home } of this.#locks.values()) await home.close()
   }
 
-  async #tryIn(real: string, name: string): Promise<string | undefined> {
-    const path = join(real, name)
-    if (!this.#locks.has(path)) {
-      const home = await Directory.open(real).catch(() => undefined)
-      if (home === undefined) return undefined
-      const onWait = (): void => {
-        if (lock.waitedFor !== undefined) throw new Busy(lock.waitedFor)
-      }
-      const lock: DestinationLock = new DestinationLock(home, name, { name: this.#command, id: randomBytes(8).toString('hex') }, { onWait })
-      this.#locks.set(path, { home, lock, isHeld: false })
+  /** Undefined if the directory is missing, or may not be entered. */
+  async #open(directory: string): Promise<PlacedLock | undefined> {
+    const home = await openTrusted(directory).catch(() => undefined)
+    if (home === undefined) return undefined
+    const name = lockNameOf(`orders/${relative(directory, this.#dest)}`)
+    const onWait = (): void => {
+      if (lock.waitedFor !== undefined) throw new Busy(lock.waitedFor)
     }
-    const one = this.#locks.get(path)!
-    try {
-      one.isHeld ||= (await one.lock.take()) === 'taken'
-      return undefined
-    } catch (error) {
-      if (error instanceof Busy) return error.message
-      throw error
-    }
+    const lock: DestinationLock = new DestinationLock(home, name, { name: this.#command, id: randomBytes(8).toString('hex') }, { onWait })
+    return this.#locks.set(directory, { home, name, lock, isHeld: false }).get(directory)
+  }
+}
+
+async function holderAfterTry(one: PlacedLock): Promise<string | undefined> {
+  try {
+    one.isHeld ||= (await one.lock.take()) === 'taken'
+    return undefined
+  } catch (error) {
+    if (error instanceof Busy) return error.message
+    throw error
   }
 }
