@@ -8,6 +8,7 @@ import { pause } from '../../agent/base/waiting.ts'
 import type { ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { HostContext } from '../shared/host-context.ts'
 import { openLists, type ListWishes } from './host-lists.ts'
+import type { OrderLock } from './order-lock.ts'
 import { closePort, type SitePlace } from './peer-port.ts'
 import { openOwnEntrance } from '../shared/own-entrance.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from '../shared/release-log.ts'
@@ -46,6 +47,7 @@ let prepared: AgentWishes & { readonly dataDirectory: string }
 let releases: readonly ArchivedRelease[] = []
 let running: Agent | undefined
 let isUnfinished = false
+let orderLock: OrderLock | undefined
 const writes = new Queues()
 
 /** Does the part of the start that needs no other host. Errors: host-unfit. */
@@ -54,6 +56,8 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
   host.atEnd(() => state.release(isUnfinished))
   const lists = await openLists(state.dataDirectory, wishes)
   host.atEnd(() => lists.close())
+  // The steps run backwards, so the lock outlasts the last switch and its entry in the log.
+  host.atEnd(() => orderLock?.close())
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
   prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
   // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
@@ -100,6 +104,24 @@ export async function settleAgent(_host: HostContext, _params: null): Promise<vo
 
 function settlingMs(): number {
   return Object.keys(prepared.hooks).length === 0 ? 0 : HOOK_TIMEOUTS_PER_SWITCH * prepared.hookTimeoutMs
+}
+
+/** Tries to lock the destination for a command. Returns the command that has it, or else the releases as they are by now. */
+export async function lockReleases(
+  _host: HostContext,
+  command: string,
+): Promise<{ holder?: string; releases?: readonly ArchivedRelease[] }> {
+  const { OrderLock } = await import('./order-lock.ts')
+  orderLock ??= new OrderLock(prepared.releaseDest!, command)
+  const holder = await orderLock.tryTake()
+  if (holder !== undefined) return { holder }
+  const log = await readReleaseLog(prepared.releaseDest!)
+  prepared = { ...prepared, hooks: { ...log.hooks, ...prepared.hooks } }
+  return { releases: log.entries }
+}
+
+export async function unlockReleases(_host: HostContext, _params: null): Promise<void> {
+  await orderLock?.release()
 }
 
 /** Writes the entries of this command to the log of their destination. Errors: dest-not-writable, no-space. */

@@ -12,6 +12,8 @@ export interface HostCalls extends InstallCalls {
   'agent.prepare': typeof MemberAgent.prepareAgent
   'agent.start': typeof MemberAgent.startHostAgent
   'agent.settle': typeof MemberAgent.settleAgent
+  'releases.lock': typeof MemberAgent.lockReleases
+  'releases.unlock': typeof MemberAgent.unlockReleases
   'releases.keep': typeof MemberAgent.keepReleases
 }
 
@@ -27,5 +29,7 @@ export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<Hos
   'agent.prepare': async () => (await import('./host-agent.ts')).prepareAgent,
   'agent.start': async () => (await import('./host-agent.ts')).startHostAgent,
   'agent.settle': async () => (await import('./host-agent.ts')).settleAgent,
+  'releases.lock': async () => (await import('./host-agent.ts')).lockReleases,
+  'releases.unlock': async () => (await import('./host-agent.ts')).unlockReleases,
   'releases.keep': async () => (await import('./host-agent.ts')).keepReleases,
 }

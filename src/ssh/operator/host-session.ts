@@ -50,5 +50,7 @@ const HOST_ANSWERS: Answers<HostCalls> = {
   'agent.prepare': z.object({ releases: z.array(z.unknown()), warnings: texts }),
   'agent.start': nothing,
   'agent.settle': nothing,
+  'releases.lock': z.object({ holder: z.string().max(256).optional(), releases: z.array(z.unknown()).optional() }),
+  'releases.unlock': nothing,
   'releases.keep': nothing,
 }

@@ -20,7 +20,8 @@ import { AbsentHosts } from './absent-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
 import type { AgentWishes } from '../../host/host-agent.ts'
 import { findSites, type ProbedHost } from './host-sites.ts'
-import { mergedHistory } from './merged-history.ts'
+import { listedHistory, mergedHistory } from './merged-history.ts'
+import { commandName, takeAll, type LockedHost, type OnWait } from './release-turn.ts'
 import { validEntries } from '../../shared/release-log.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../../shared/switch-time.ts'
 import { claimState, type StateFolder } from '../../shared/state-folder.ts'
@@ -37,6 +38,8 @@ export interface ClusterSettings extends HostSettings, Pick<AgentWishes, 'file' 
   readonly undoSteps?: Pick<Steps, 'hook' | 'before' | 'showsOutput'>
   /** The cluster may begin without a few hosts whose logins take long. */
   readonly mayBeginEarly?: boolean
+  /** Set for a release or an undo, which waits for other commands at `releaseDest`. */
+  readonly onWait?: OnWait
   /** Called if the agent of this machine cannot go on. */
   readonly onFatal: (error: PolycastError) => void
 }
@@ -45,7 +48,7 @@ interface ReadyHost {
   readonly session: HostSession
   /** Undefined if the command has only this host, which then needs no port for others. */
   readonly place: PortPlace | undefined
-  readonly releases: readonly ArchivedRelease[]
+  releases: readonly ArchivedRelease[]
 }
 
 export class TemporaryCluster {
@@ -58,6 +61,7 @@ export class TemporaryCluster {
   readonly #settings: ClusterSettings
   readonly #keys = new ClusterKeys()
   readonly #absent = new AbsentHosts()
+  readonly #command = commandName()
   readonly #joins = new Map<string, () => void>()
   readonly #hosts: ReadyHost[] = []
   /** Ends the start of the hosts that are not ready yet. */
@@ -76,7 +80,9 @@ export class TemporaryCluster {
     const [late] = await Promise.all([this.#openHosts(), this.#startSeed().catch((error: unknown) => this.#stop.abort(error))])
     this.#stop.signal.throwIfAborted()
     if (releaseDest !== undefined) {
-      const merged = mergedHistory(releaseDest, new Map(this.#hosts.map(({ session, releases }) => [session.name, releases])))
+      await this.#lock(this.#hosts, signal)
+      const logs = new Map(this.#hosts.map(({ session, releases }) => [session.name, releases]))
+      const merged = this.#settings.undoSteps === undefined ? listedHistory(releaseDest, logs) : mergedHistory(releaseDest, logs)
       this.history = merged.map((entry) => withSteps(entry, this.#settings.undoSteps))
     }
     this.sites = await this.#findSites()
@@ -150,8 +156,25 @@ export class TemporaryCluster {
   async #admitLate(opening: Promise<OpenedHost<ReadyHost>>, index: number): Promise<void> {
     const host = await opening
     this.#take(host)
-    if (host.session !== undefined)
-      await step(host.session, this.#join(host.prepared, { site: `late-${index}`, address: undefined }), this.#stop.signal)
+    if (host.session === undefined) return
+    const { signal } = this.#stop
+    const joining = this.#lock([host.prepared], signal).then(() => this.#join(host.prepared, { site: `late-${index}`, address: undefined }))
+    await step(host.session, joining, signal)
+  }
+
+  /** Waits for this command's turn at the hosts. Their releases are read again, since another command may have added one. */
+  async #lock(hosts: readonly ReadyHost[], signal: AbortSignal): Promise<void> {
+    const { onWait } = this.#settings
+    const lockOf = (host: ReadyHost): LockedHost => ({
+      name: host.session.name,
+      tryLock: async () => {
+        const answer = await step(host.session, host.session.call('releases.lock', this.#command), signal).catch(() => undefined)
+        if (answer?.releases !== undefined) host.releases = validEntries(answer.releases)
+        return answer?.holder
+      },
+      unlock: () => step(host.session, host.session.call('releases.unlock', null), signal).catch(() => undefined),
+    })
+    if (onWait !== undefined) await takeAll(hosts.map(lockOf), onWait, signal)
   }
 
   async #startSeed(): Promise<void> {
