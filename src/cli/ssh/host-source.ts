@@ -3,10 +3,10 @@ import { readdir, stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { dirname } from 'node:path'
-import { fail } from '../../agent/base/errors.ts'
 import { targetsOf, type ListedHost } from '../../ssh/shared/host-list.ts'
 import { readInputFile } from '../arguments/input-file.ts'
 import { entriesInList, listText } from '../arguments/saved-list.ts'
+import { failure } from '../client/failure.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
 import type { InventorySource } from '../../ssh/operator/ansible-programs.ts'
 
@@ -48,14 +48,15 @@ export async function readHosts(value: string, reading: Reading): Promise<Listed
   const name = path === '-' ? 'standard input' : path
   const bytes = await readInputFile(path)
   const wayOut = isNamedFile ? '' : ` For the host of that name, write ssh://${value}.`
-  const text = await listText(bytes, name).catch((error: unknown) => {
-    throw fail('usage', { reason: (error as Error).message + wayOut })
+  const text = await listText(bytes, name).catch(async (error: unknown) => {
+    throw await failure('usage', { reason: (error as Error).message + wayOut })
   })
   const isPipe = found?.isFile() !== true || /^\/(?:dev\/(?:stdin|fd\/)|proc\/self\/)/.test(path)
   const source = { name, path, copy: isPipe || bytes.includes(0) || bytes[0] === 0xef ? text : undefined }
   if (!isPipe && text.startsWith('#!/') && (found.mode & 0o111) !== 0) {
     // As in a shell, a program in the working directory runs only if it is named by a path.
-    if (!isNamedFile) throw fail('usage', { reason: `${name} is a program. To run it as an inventory script, write ./${name}.${wayOut}` })
+    if (!isNamedFile)
+      throw await failure('usage', { reason: `${name} is a program. To run it as an inventory script, write ./${name}.${wayOut}` })
     return inventoryIn(source, '', `${name} is taken as an inventory script.`)
   }
   const variables = isPipe || flag !== '--ssh' ? undefined : await nameIn(dirname(path), VARIABLE_FOLDER)
@@ -66,7 +67,8 @@ export async function readHosts(value: string, reading: Reading): Promise<Listed
     const cause = text.trimStart().startsWith('{') ? '' : ` ${(error as Error).message}`
     return inventoryIn(source, text, `${name} is neither a list of hosts nor an inventory that can be read.${cause}${wayOut}`)
   })
-  if (Array.isArray(listed) && listed.length === 0 && flag === '--ssh') throw fail('usage', { reason: `The list ${name} has no hosts.` })
+  if (Array.isArray(listed) && listed.length === 0 && flag === '--ssh')
+    throw await failure('usage', { reason: `The list ${name} has no hosts.` })
   if (Array.isArray(listed) && variables !== undefined)
     note(
       `${name} is a plain list, so ansible_host and ansible_user in ${variables} do not apply. A first line [all] makes it an inventory.`,
@@ -79,7 +81,7 @@ async function listIn(text: string, file: string | undefined, { flag, note }: Re
   const lines = await entriesInList(Buffer.from(text.replaceAll(MPI_WORDS, '')), file ?? flag)
   const written = lines.flatMap(({ entries, where }) => entries.map((entry) => ({ entry, where: file === undefined ? flag : where })))
   const listed = written.map(({ entry, where }) => ({ entry: entry.replace(PSSH_LINE, '$2@$1'), where }))
-  if (file === undefined && listed.length === 0 && flag === '--ssh') throw fail('usage', { reason: '--ssh has no hosts.' })
+  if (file === undefined && listed.length === 0 && flag === '--ssh') throw await failure('usage', { reason: '--ssh has no hosts.' })
   // Each entry of a file is parsed here, because one that is no host makes the file something else than a list.
   if (file !== undefined) for (const one of listed) targetsOf([one])
   const [first = '', ...rest] = lines[0]?.entries ?? []

@@ -1,14 +1,14 @@
 /** Turns `--ssh`, `--ssh-group` and `--ssh-except` into the hosts of a command. */
 import { stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
-import { fail } from '../../agent/base/errors.ts'
+import { hostsMatching, type HostNames } from '../../ssh/operator/host-patterns.ts'
 import { targetsOf, type ListedHost, type SshTarget } from '../../ssh/shared/host-list.ts'
 import { entriesOf, withoutComments } from '../arguments/saved-list.ts'
 import type { Context } from '../client/context.ts'
+import { failure } from '../client/failure.ts'
 import { printable } from '../terminal/formatting.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
-import { hostsMatching, type HostNames } from './host-patterns.ts'
 import { pathIn, readHosts, type Reading } from './host-source.ts'
 import type { SshFlags } from './program-ssh.ts'
 
@@ -40,10 +40,10 @@ export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFl
   // A slip in an exception would deliver to the very host that was to be spared. A file may name the hosts of other lists too.
   const idle = exceptions.filter((exception) => !names.has(exception.host) && !targets.some((one) => isMeant(exception, one)))
   const typed = idle.find(({ where }) => where === '--ssh-except')
-  if (typed !== undefined) throw fail('usage', { reason: notAmongHosts(typed.host) })
+  if (typed !== undefined) throw await failure('usage', { reason: notAmongHosts(typed.host) })
   if (idle.length > 0) note(`These exceptions are not among the hosts, and leave out nothing: ${namesText(idle.map(({ host }) => host))}.`)
   const kept = targets.filter((one) => !exceptions.some((exception) => isMeant(exception, one)))
-  if (kept.length === 0) throw fail('usage', { reason: 'No host is left of --ssh.' })
+  if (kept.length === 0) throw await failure('usage', { reason: 'No host is left of --ssh.' })
   return kept
 }
 
@@ -51,7 +51,8 @@ export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFl
 export async function withScpDest<Flags extends SshFlags & { readonly dest?: string }>(flags: Flags): Promise<Flags> {
   const parts = await Promise.all((flags.ssh ?? []).map(async (value) => (await scpTargetOf(value)) ?? { hosts: value, dest: undefined }))
   const [dest, other] = new Set([flags.dest, ...parts.map((part) => part.dest)].filter((one) => one !== undefined))
-  if (other !== undefined) throw fail('usage', { reason: `A command has one destination, and this one names ${dest} and ${other}.` })
+  if (other !== undefined)
+    throw await failure('usage', { reason: `A command has one destination, and this one names ${dest} and ${other}.` })
   return { ...flags, ssh: parts.map(({ hosts }) => hosts), ...(dest !== undefined && { dest }) }
 }
 
@@ -67,7 +68,7 @@ async function listedIn(value: string, reading: Reading): Promise<ListedHost[] |
   const scp = await scpTargetOf(value)
   // In a pattern, a tilde behind a colon begins a regular expression.
   if (scp === undefined || (flag === '--ssh-except' && scp.dest.startsWith('~'))) return readHosts(value, reading)
-  throw fail('usage', { reason: `In this command, ${flag} takes no path. Write: ${flag} ${scp.hosts}` })
+  throw await failure('usage', { reason: `In this command, ${flag} takes no path. Write: ${flag} ${scp.hosts}` })
 }
 
 /** Within one inventory, a group wins over a host of the same name. */

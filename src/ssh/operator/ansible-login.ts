@@ -31,7 +31,7 @@ const NAMES = {
 }
 const SSH_CONNECTION = /(?:^|\.)(?:ssh|smart|paramiko(?:_ssh)?|libssh)$/
 /** The flags of ssh that take a value, as in ssh(1). */
-const SSH_FLAGS = Object.fromEntries([...'BbcDEeFIiJLlmOoPpQRSWw'].map((letter) => [letter, { type: 'string' } as const]))
+const SSH_FLAGS = Object.fromEntries('BbcDEeFIiJLlmOoPpQRSWw'.split('').map((letter) => [letter, { type: 'string' } as const]))
 /** ssh refuses a second -J, but takes the first of two options. */
 const AS_OPTION: Readonly<Record<string, string>> = { J: 'ProxyJump', l: 'User', p: 'Port' }
 const APPLIED = /^(?:-[46BbFP]|User|Port|Host(?:Name|KeyAlias)|Proxy\w+|Canonical\w+|Bind\w+|AddressFamily|Tag)$/i
@@ -113,7 +113,7 @@ function setOne(names: readonly string[], variables: Variables): string | undefi
   return names.find((name) => (variables[name] ?? undefined) !== undefined)
 }
 
-/** Splits arguments of ssh as Python's shlex does. A key is an option's name, or a flag with its hyphen. Undefined if they are malformed. */
+/** Splits arguments of ssh as Python's shlex does. A key is an option's name, or a flag. Undefined if they are malformed. */
 function optionsIn(text: string): { key: string; value: string | undefined }[] | undefined {
   if (text.replaceAll(WORD, '').trim() !== '') return undefined
   const unquoted = (_: string, double?: string, single?: string, escaped?: string): string =>

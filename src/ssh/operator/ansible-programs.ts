@@ -117,7 +117,7 @@ function refuse(program: string, problem: string): (error: unknown) => never {
   }
 }
 
-/** Ansible's errors, and the reason of each parser that has tried the file. Its quotes of the file are cut off: they may hold a password. */
+/** Ansible's errors, and each parser's reason. Its quotes of the file are cut off, because they may hold a password. */
 function causeOf(error: unknown): string {
   const { stdout = '', stderr = '', code } = error as { stdout?: string; stderr?: string; code?: unknown }
   const messages = stderr.split(/^(?=\[[A-Z ]+\]: |ERROR)/m).map((message) => message.replaceAll(/\s+/g, ' ').trim())
