@@ -327,6 +327,13 @@ test("after another user's delivery, the next one says that there is another lis
   assert.equal(await warningsOf(login), '')
 })
 
+test('a delivery into a release warns that it changes that release', GNU, async (t) => {
+  const host = new LocalHost(t)
+  put(host.sources, { conf: 'new' })
+  put(host.home, { 'site/.polycast-releases.json': '', 'site/releases/1/conf': 'old' })
+  assert.match((await host.send('conf', 'site/releases/1/conf')).files!.warnings!.join(), /release/)
+})
+
 test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {
   const host = await updating(t)
   await host.send('app', 'app', { order: { isCleaning: true } })

@@ -159,6 +159,7 @@ export class DirectDelivery {
       const plan = await this.#planInTurn()
       const warning = warningOf(plan)
       if (warning !== undefined && tries === 1) this.#warnings.add(warning)
+      for (const one of plan.warnings) this.#warnings.add(one)
       const { record, path } = plan.destination
       if (this.#order.source.isTree && plan.terms.placing.delete !== true)
         for (const uid of record.otherUsers) this.#warnings.add(otherListWarning(uid, path))
