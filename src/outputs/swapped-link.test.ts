@@ -41,9 +41,12 @@ for (const { what, source, dest, swapped } of CASES) {
 
 const AS_ROOT = { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' }
 
+const treeOfMany = (count: number): SampleSource =>
+  treeOf(Object.fromEntries(Array.from({ length: count }, (_, at) => [`sub/${at}`, 'new'])))
+
 for (const [what, source] of [
-  ['a few files', () => treeOf({ 'sub/f': 'new' })],
-  ['many files', () => treeOf(Object.fromEntries(Array.from({ length: 100 }, (_, at) => [`sub/${at}`, 'new'])))],
+  ['a few files', () => treeOfMany(40)],
+  ['many files', () => treeOfMany(100)],
 ] as const) {
   test(`nothing is written or given away elsewhere when the stage of ${what} becomes a link`, AS_ROOT, async (context) => {
     const [root, outside] = [temporaryDirectory(context), temporaryDirectory(context)]

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises'
+import { lchown, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
@@ -86,6 +86,24 @@ test('get -o writes while a URL arrives', async (t) => {
       assert.ok(inodes.delete((await stat(join(folder, name))).ino))
     }
     assert.equal((await stat(join(folder, 'sized'))).mode & 0o777, 0o640)
+  })
+
+  const asRoot = { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' }
+  await t.test("root follows its own link to a device, but no other user's link to root's files", asRoot, async () => {
+    const [source, folder] = [await heldSource(t), await newFolder('links')]
+    source.release()
+    await mkdir(join(folder, 'etc'))
+    for (const [name, target] of Object.entries({ own: '/dev/null', device: '/dev/null', file: 'etc/a', directory: 'etc' })) {
+      await symlink(target, join(folder, name))
+      if (name !== 'own') await lchown(join(folder, name), 4321, 4321)
+    }
+    assert.equal((await agent.startCli('get', source.url, '-o', join(folder, 'own')).result).code, 0)
+    for (const path of ['device', 'file', 'directory/a']) {
+      const refused = agent.startCli('get', source.url, '-o', join(folder, path))
+      assert.equal((await refused.result).code, 1)
+      assert.match(refused.complained(), /link of the user 4321/)
+    }
+    assert.deepEqual(await readdir(join(folder, 'etc')), [])
   })
 
   await t.test('Ctrl-C and a failing source leave no file, and no JSON follows the bytes on standard output', async () => {

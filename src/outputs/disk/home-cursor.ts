@@ -45,7 +45,7 @@ export class HomeCursor {
     return this.#home.prefix
   }
 
-  /** The path of an entry at `path` below a home. A stage lies in a directory that others may change, so its links are not followed either. */
+  /** The path of an entry below a home. No link in `path` is followed either, because another user may put one in a stage's place. */
   at(home: string, path: string): NativePath {
     const slash = path.lastIndexOf('/')
     const directory = slash < 0 ? home : home === '' ? path.slice(0, slash) : `${home}/${path.slice(0, slash)}`

@@ -1,6 +1,6 @@
 /**
- * Tells a delivered directory that was given to another user, as by a hook's `chown -R`, from one that this user has planted under its name.
- * The record has no stamp of a directory. But a file that a delivery wrote, and that is still in it, shows that it is the same one.
+ * Tells a delivered directory that was given to another user, as by a hook's `chown -R`, from one that this user has planted. The record
+ * has no stamp of a directory. But a file that a delivery wrote, and that is still in it, shows that it is the same one.
  */
 import * as fs from 'node:fs'
 import { findDelivered, type Delivered } from '../delivered.ts'

@@ -1,6 +1,6 @@
 /** Root and the links of other users. An agent and a host's shell go by the same rules, so each case runs on both. */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -9,7 +9,7 @@ import { resolveDestination } from '../../../agent/deliveries/orders/receiving/d
 import { writeOutput } from '../../../outputs/output.ts'
 import type { Placing } from '../../../outputs/placing.ts'
 import { SampleHost, treeOf } from '../../../outputs/testing/sample-source.ts'
-import { LocalHost, skipWithout } from './testing/local-host.ts'
+import { LocalHost, NOBODY, skipWithout } from './testing/local-host.ts'
 
 const USER = 4321
 const REFUSED = { code: 'dest-not-writable', message: /user 4321.*which is not that user's/ }
@@ -122,3 +122,47 @@ for (const way of ['agent', 'gnu', 'busybox'] as const) {
     await assert.rejects(scene.send('tmp/app', 'secret'), { message: /other users can create names/ })
   })
 }
+
+const AS_ROOT = { skip: (process.getuid!() !== 0 && 'NOT RUN: it needs root') || skipWithout('gnu') }
+
+test("root's shell has a race only if it changes something, and another user can change a directory that it uses", AS_ROOT, async (t) => {
+  const host = new LocalHost(t)
+  fs.mkdirSync(join(host.sources, 'site/sub'), { recursive: true })
+  let version = ''
+  const raceAt = async (dest: string, placing: Placing = {}, isChanged: boolean = true): Promise<string> => {
+    let race = 'none'
+    if (isChanged) fs.writeFileSync(join(host.sources, 'site/sub/page'), (version += 'x'))
+    await host.send('site', dest, { placing, createDirectories: true, watch: { avoidsRace: async (reason) => void (race = reason) } })
+    return race
+  }
+  assert.equal(await raceAt('given', { owner: String(USER) }), 'none', 'new directories are given away in a private stage')
+  assert.equal(await raceAt('given', { owner: String(USER) }, false), 'none')
+  assert.match(await raceAt('given'), /^the user 4321 can change .*given /)
+  assert.match(await raceAt('given/below'), /^the user 4321 can change .*given /)
+  assert.match(await raceAt('timed', { owner: String(USER), times: true }), /^the user 4321 can change .*timed /)
+  assert.equal(await raceAt('own'), 'none')
+  fs.chmodSync(host.at('own/sub'), 0o775)
+  assert.equal(await raceAt('own'), 'none', "the group is root's")
+  fs.chownSync(host.at('own/sub'), 0, USER)
+  assert.match(await raceAt('own'), /^the group 4321 can change .*own\/sub /)
+  fs.mkdirSync(host.at('tmp'))
+  fs.chmodSync(host.at('tmp'), 0o1777)
+  assert.equal(await raceAt('tmp/site'), 'none')
+  assert.match(await raceAt('tmp/missing/site'), /^all users can change .*tmp /)
+  await raceAt('listed')
+  if (spawnSync('setfacl', ['-m', `u:${USER}:rwx`, host.at('listed')]).status !== 0) return t.diagnostic('NOT RUN: setfacl has failed')
+  assert.match(await raceAt('listed'), /^an access control list .*listed /)
+})
+
+test('a shell warns of a release that it changes in place, and of a program that loses its capabilities', AS_ROOT, async (t) => {
+  const host = new LocalHost(t, 'gnu', NOBODY)
+  fs.mkdirSync(host.at('app/releases/1'), { recursive: true })
+  fs.writeFileSync(host.at('app/.polycast-releases.json'), '')
+  fs.symlinkSync('releases/1', host.at('app/current'))
+  fs.writeFileSync(host.at('app/current/server'), 'one', { mode: 0o755 })
+  execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, host.at('app')])
+  host.fake('getcap', 'echo "$1 cap_net_bind_service=ep"')
+  fs.writeFileSync(join(host.sources, 'server'), 'two!')
+  const { files } = await host.send('server', 'app/current/')
+  assert.match(files!.warnings!.join(), /belongs to a release.*server loses its capabilities/)
+})
