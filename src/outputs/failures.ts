@@ -8,7 +8,10 @@ import { errorCode } from '../core/lib/unknown-values.ts'
 /** Rows of the table of errors that outputs name, with their params. */
 export type Refusal =
   | { readonly code: 'dest-exists' | 'dest-exists-as-directory' | 'dest-missing-directory'; readonly params: { readonly path: string } }
-  | { readonly code: 'dest-not-writable'; readonly params: { readonly path: string; readonly reason: string; readonly variant?: 'link' } }
+  | {
+      readonly code: 'dest-not-writable'
+      readonly params: { readonly path: string; readonly reason: string; readonly variant?: 'link' | 'overtaken' }
+    }
   | { readonly code: 'dest-behind-release-link'; readonly params: { readonly path: string; readonly target: string } }
   | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string; readonly variant: 'link' } }
   | {
@@ -47,6 +50,12 @@ export class OutputFailure extends Error {
 /** A destination, or something in it, that cannot be written, and why. */
 export function notWritable(path: string, reason: string, cause?: unknown): OutputFailure {
   return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason } }, cause)
+}
+
+/** This writer has lost the destination's lock. */
+export function overtaken(path: string): OutputFailure {
+  const reason = 'another member has written to it while this one was away, perhaps a newer version; send again'
+  return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason, variant: 'overtaken' } })
 }
 
 /** Another program has removed or changed an entry in a stage. A new try may succeed. */

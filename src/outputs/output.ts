@@ -17,12 +17,11 @@
 import { basename, resolve } from 'node:path'
 import type { Tree } from '../core/content/tree.ts'
 import { LockLost } from './locks/destination-lock.ts'
-import { OVERTAKEN } from './locks/lock-holders.ts'
 import { OutputLock } from './locks/output-lock.ts'
 import { Commit } from './phases/commit.ts'
 import { canCopyExtendedAttributes } from './disk/extended-attributes.ts'
 import { EarlyStage } from './early-stage.ts'
-import { errnoName, isDisturbed, notWritable, OutputFailure } from './failures.ts'
+import { errnoName, isDisturbed, OutputFailure, overtaken } from './failures.ts'
 import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
 import type { NativePath } from './native-path.ts'
 import { atDestination, inPlace, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
@@ -149,8 +148,7 @@ class Output {
       const isDoubted = this.#lock.hasWaited || (this.#lock.mayHaveMissed && staged === undefined)
       if (isDoubted || !(await isCurrent(job, plan))) return undefined
     }
-    if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway()))
-      throw notWritable(shownPath(job, ''), OVERTAKEN)
+    if (hasChanges(job, plan) && meetsOthersFiles(job, plan) && (await this.#lock.wasAway())) throw overtaken(shownPath(job, ''))
     if (hasChanges(job, plan)) job.warnings.push(...(await warningsOfChanges(job, plan.steps)))
     try {
       return await carryOut(job, plan, this.#lock, staged)

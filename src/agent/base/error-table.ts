@@ -412,6 +412,7 @@ export const ERRORS = {
     advice: 'Check owner, mode and mount of its directory for the user that runs the agent; nothing was left there half-written.',
     variants: {
       'own-source': { advice: 'Nothing was changed there. Give another --dest, or send without --here.' },
+      overtaken: { advice: 'Nothing was changed there. Send again if this is the version that you want.' },
       link: {
         advice: "Root follows a user's link only to that user's own files. Remove the link, or make it again as root if it is meant.",
       },

@@ -24,3 +24,8 @@ test('advice keeps the flags that were not given, and assumes no agent', async (
   const { body: cancelled } = await failure('cancelled', { reason: 'Ctrl-C' })
   assert.doesNotMatch(adviceOverSsh(cancelled, {}), /Agents/)
 })
+
+test('a refused link keeps its own advice', () => {
+  const error = { code: 'dest-not-writable', advice: 'Remove the link.', params: { variant: 'link' } } as const
+  assert.equal(adviceOverSsh(error, { ssh: ['web1'], sudo: true }), 'Remove the link.')
+})

@@ -35,12 +35,14 @@ export function hasSshAdvice(code: string): boolean {
 }
 
 /** `flags` are all options of the command, by their names in camel case. */
-export function adviceOverSsh({ code, advice }: Pick<ErrorBody, 'code' | 'advice'>, flags: SshFlags): string {
+export function adviceOverSsh({ code, advice, params }: Pick<ErrorBody, 'code' | 'advice'> & Partial<ErrorBody>, flags: SshFlags): string {
   const given = new Set(Object.entries(flags).flatMap(([name, value]) => (value === undefined || value === false ? [] : name)))
   const isGiven = ([, first, second]: RegExpExecArray): boolean => {
     const name = (first ?? second!).replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())
     return given.has(name) || given.has(TWINS[name] ?? '')
   }
-  const sentences = (hasSshAdvice(code) ? ADVICE[code]!(flags) : advice).split(/(?<=\.) (?=[A-Z-])/)
+  // These refusals are not about the user's rights, and have advice of their own.
+  const isOwn = code === 'dest-not-writable' && params?.['variant'] !== undefined
+  const sentences = (hasSshAdvice(code) && !isOwn ? ADVICE[code]!(flags) : advice).split(/(?<=\.) (?=[A-Z-])/)
   return sentences.filter((sentence) => ![...sentence.matchAll(PROPOSAL)].some(isGiven)).join(' ')
 }

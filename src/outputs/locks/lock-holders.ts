@@ -15,9 +15,6 @@ export interface LockTimes {
 
 export const LOCK_TIMES: LockTimes = { beatMs: 2000, deadMs: 20_000, graceMs: 3000 }
 
-/** The reason for which a writer gives up if it has lost its lock. */
-export const OVERTAKEN = 'another member has written to it while this one was away, perhaps a newer version; send again'
-
 const PAUSE_MS = { first: 10, max: 1000 }
 const MAX_NAME_BYTES = 64
 /** The beats of a holder that gives way begin with `early`. */

@@ -7,9 +7,8 @@
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
 import { isReliable, isSame, type Look } from '../../../outputs/disk/look.ts'
-import { NOT_TO_THEM, notWritable, OutputFailure } from '../../../outputs/failures.ts'
+import { NOT_TO_THEM, notWritable, OutputFailure, overtaken } from '../../../outputs/failures.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
-import { OVERTAKEN } from '../../../outputs/locks/lock-holders.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../../../outputs/path-tally.ts'
 import { isGiven, isTime, needsChange } from '../../../outputs/phases/adjusting.ts'
 import { countSteps } from '../../../outputs/phases/step-counts.ts'
@@ -103,7 +102,7 @@ export class DirectCommit {
     const work = { paths: watched.length + this.#removals.length }
     const script = `trap '' HUP PIPE\n${lock.confirming(msOf(work))}${begun}${this.#placing()}${this.#settling(homes)}${looking}`
     const answer = await shell.ask(step, script, work)
-    if (answer.one('overtaken') === 'yes') throw notWritable(destination.path, OVERTAKEN)
+    if (answer.one('overtaken') === 'yes') throw overtaken(destination.path)
     const looks = looksOf(shell, step, answer)
     if (answer.code === 0) {
       const hasChanged = (home: string): boolean => looks.get(`./${home}`)?.mtimeNs !== files.at(home.slice(files.name.length + 1))!.mtimeNs

@@ -75,7 +75,7 @@ export class DirectStage {
     return this.#plan.files.shown(this.tops.get(home)![0]!.entry.path)
   }
 
-  /** Takes over the stages that a broken delivery of the same plan has kept, or else removes them. Errors: ssh-lost, those of the source. */
+  /** Takes over the stages that a broken try of the same plan has kept, or else removes them. Errors: ssh-lost, those of the source. */
   async resume(source: DirectSource): Promise<void> {
     const { destination } = this.#plan
     const { kept } = destination.record

@@ -243,7 +243,7 @@ class HostSending {
     throw new RelayIsBetter(reason)
   }
 
-  /** The relayed way needs a word only if it costs the program or overrules `--ssh-way`. Further hosts are likely to have the same reason. */
+  /** Names the first host whose relayed way costs the program, or overrules `--ssh-way`. Others are likely to have the same reason. */
   #explain(host: string, reason: string, program: 'present' | 'absent' | PolycastError): void {
     if (this.#hasExplained || (program === 'present' && this.#settings.way !== 'direct')) return
     this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
