@@ -1,4 +1,5 @@
 /** The checks that need only the disks and the flags of a round: what has changed, with which rights, and whether it is one build. */
+import type { SshReceipt } from '../../testbed/testing/ssh-hosts.ts'
 import { isAlike, isAtOrBelow, isUntouched, type Entry, type Snapshot } from '../like-rsync/snapshots.ts'
 import { OWN_FOLDER } from './ssh-world.ts'
 import { UIDS, type Build, type Command, type Host, type Round, type Story } from './story.ts'
@@ -112,11 +113,19 @@ function isCutShort(rounds: readonly Round[], host: Host): boolean {
 
 /** Each user has a list of delivered files of its own. Without `--delete` another user's files stay, but the output has to say so. */
 function isOfAnotherList({ round, earlier, host }: Turn, build: Build, path: string): boolean {
-  const commands = [...earlier, round].flatMap((one) => one.commands)
+  const rounds = [...earlier, round]
+  const commands = rounds.flatMap((one) => one.commands)
   const sender = commands.findLast((one) => one.build?.name === build.name)!
   const author = commands.findLast((one) => one.build?.tree.has(path) === true)!
-  const isTold = sender.receipts[host]?.files?.warnings?.some((text) => /\blist\b/.test(text)) ?? sender.receipts[host]?.status !== 'done'
+  // A writer is told once, and a receipt that was lost may have had the warning.
+  const since = rounds.slice(rounds.findIndex((one) => one.commands.includes(author))).flatMap((one) => one.commands)
+  const receipts = since.flatMap((one) => (one.writer === sender.writer && one.isDryRun !== true ? [one.receipts[host]] : []))
+  const isTold = receipts.some((one) => one?.files?.warnings?.some((text) => text.includes('another list')) ?? isLost(one))
   return sender.isDeleting !== true && sender.writer !== author.writer && isTold
+}
+
+function isLost(receipt: SshReceipt | undefined): boolean {
+  return receipt === undefined || receipt.error?.code === 'ssh-lost'
 }
 
 /** The time of a directory is left out, since each new entry changes it. */

@@ -8,7 +8,7 @@ import { tally } from '../report.ts'
 import type { StormOptions } from '../storm-options.ts'
 import { squat } from './planting.ts'
 import { Site } from './site.ts'
-import { violationsIn } from './ssh-checks.ts'
+import { violationsIn, type SshViolation } from './ssh-checks.ts'
 import { SABOTAGE } from './ssh-sabotage.ts'
 import { SSH_SCENES } from './ssh-scenes.ts'
 import { SshWorld } from './ssh-world.ts'
@@ -26,14 +26,16 @@ export function lackOfSshStorm(): string | undefined {
 export async function playOverSsh(options: SshStormOptions, print: (text: string) => void): Promise<number> {
   const since = performance.now()
   const stories: Story[] = []
-  const failure = lackOfSshStorm() ?? (await playScenes(options, stories).then(() => undefined, inspect))
-  const violations = stories.flatMap(violationsIn)
-  for (const story of stories) {
-    const own = violations.filter(({ subject }) => subject === story.name)
-    for (const { check, what } of own) print(`${options.isSabotaged === true ? 'fired:' : 'VIOLATION'} ${check}, ${story.name}: ${what}`)
-    const isShown = (own.length > 0 && options.isSabotaged !== true) || (failure !== undefined && story === stories.at(-1))
-    if (isShown || options.isKept === true) print(story.notes.join('\n').replaceAll(/^/gm, '  '))
+  const violations: SshViolation[] = []
+  const judge = (story: Story, isBroken: boolean): void => {
+    const found = violationsIn(story)
+    stories.push(story)
+    violations.push(...found)
+    for (const { check, what } of found) print(`${options.isSabotaged === true ? 'fired:' : 'VIOLATION'} ${check}, ${story.name}: ${what}`)
+    const isShown = (found.length > 0 && options.isSabotaged !== true) || isBroken || options.isKept === true
+    if (isShown) print(story.notes.join('\n').replaceAll(/^/gm, '  '))
   }
+  const failure = lackOfSshStorm() ?? (await playScenes(options, judge).then(() => undefined, inspect))
   const outcome = failure === undefined ? `${violations.length} violations` : 'BROKEN OFF'
   print(`seed ${options.seed}: ${outcome} in ${Math.round((performance.now() - since) / 1000)} s\n${summaryOf(stories)}`)
   if (failure !== undefined) {
@@ -46,7 +48,7 @@ export async function playOverSsh(options: SshStormOptions, print: (text: string
   return Number(silent.length > 0)
 }
 
-async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions, stories: Story[]): Promise<void> {
+async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions, onEnd: (story: Story, isBroken: boolean) => void): Promise<void> {
   const random = new Random(seed)
   const cleanUps: (() => void)[] = []
   const cleanUp = (): void => cleanUps.splice(0).forEach((one) => one())
@@ -63,8 +65,11 @@ async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions
       // A scene has the same choices whether or not the others are played.
       const own = new Random(`${seed} ${name}`)
       const site = await Site.open(world, own, name, own.pick(shapes), own.pick(owners))
-      stories.push(site.story)
-      await play(site)
+      await play(site).catch((error: unknown) => {
+        onEnd(site.story, true)
+        throw error
+      })
+      onEnd(site.story, false)
     }
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
