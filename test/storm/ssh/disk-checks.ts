@@ -1,5 +1,5 @@
 /** The checks that need only the disks and the flags of a round: what has changed, with which rights, and whether it is one build. */
-import type { SshReceipt } from '../../testbed/testing/ssh-hosts.ts'
+import { basename } from 'node:path'
 import { isAlike, isAtOrBelow, isUntouched, type Entry, type Snapshot } from '../like-rsync/snapshots.ts'
 import { OWN_FOLDER } from './ssh-world.ts'
 import { UIDS, type Build, type Command, type Host, type Round, type Story } from './story.ts'
@@ -72,10 +72,14 @@ export function* checkBuild(turn: Turn): Iterable<string> {
   for (const [path] of strays) if (!isOfAnotherList(turn, build, path)) yield `it has ${build.name}, and also ${path}`
 }
 
-/** After a delivery that has succeeded, no stage, lock or partial file is left. */
-export function* checkFiles({ round, host }: Turn): Iterable<string> {
+/** After a delivery that has succeeded, no stage, lock or partial file is left. The stage of a killed writer waits for that user. */
+export function* checkFiles({ round, earlier, host }: Turn): Iterable<string> {
   if (round.causes[host] !== undefined || !round.commands.every((command) => hasWritten(command, host))) return
-  for (const path of round.after[host].keys()) if (HIDDEN.test(path) && !HISTORY.test(path)) yield `/${path} is left`
+  const writersOf = ({ commands }: Round): number[] => commands.map(({ writer }) => UIDS[writer])
+  const killed = earlier.filter(({ causes }) => causes[host] === 'killed').flatMap(writersOf)
+  const absent = killed.filter((uid) => !writersOf(round).includes(uid))
+  for (const [path, { uid }] of round.after[host])
+    if (HIDDEN.test(basename(path)) && !HISTORY.test(path) && (path.includes('-lock-') || !absent.includes(uid))) yield `/${path} is left`
 }
 
 /** Whether the command says that the host has its content. */
@@ -119,13 +123,14 @@ function isOfAnotherList({ round, earlier, host }: Turn, build: Build, path: str
   const author = commands.findLast((one) => one.build?.tree.has(path) === true)!
   // A writer is told once, and a receipt that was lost may have had the warning.
   const since = rounds.slice(rounds.findIndex((one) => one.commands.includes(author))).flatMap((one) => one.commands)
-  const receipts = since.flatMap((one) => (one.writer === sender.writer && one.isDryRun !== true ? [one.receipts[host]] : []))
-  const isTold = receipts.some((one) => one?.files?.warnings?.some((text) => text.includes('another list')) ?? isLost(one))
+  const isTold = since.some((one) => one.writer === sender.writer && one.isDryRun !== true && mayHaveWarned(one, host))
   return sender.isDeleting !== true && sender.writer !== author.writer && isTold
 }
 
-function isLost(receipt: SshReceipt | undefined): boolean {
-  return receipt === undefined || receipt.error?.code === 'ssh-lost'
+function mayHaveWarned({ receipts, stderr }: Command, host: Host): boolean {
+  const receipt = receipts[host]
+  const lines = [...(receipt?.files?.warnings ?? []), ...stderr.split('\n').filter((line) => line.includes(host))]
+  return receipt === undefined || receipt.error?.code === 'ssh-lost' || lines.some((line) => line.includes('another list'))
 }
 
 /** The time of a directory is left out, since each new entry changes it. */

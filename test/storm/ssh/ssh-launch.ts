@@ -52,11 +52,8 @@ async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions
   const random = new Random(seed)
   const cleanUps: (() => void)[] = []
   const cleanUp = (): void => cleanUps.splice(0).forEach((one) => one())
-  const interrupt = (): void => {
-    cleanUp()
-    process.exit(2)
-  }
-  process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
+  // Ctrl-C ends the process by a handler of ../../testing/cluster.ts.
+  process.on('exit', cleanUp)
   try {
     const world = await SshWorld.up({ after: (one) => cleanUps.push(one) }, checkout && resolve(checkout))
     await squat(world, random.pick(HOSTS), random)
@@ -72,7 +69,7 @@ async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions
       onEnd(site.story, false)
     }
   } finally {
-    process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
+    process.off('exit', cleanUp)
     cleanUp()
   }
 }
