@@ -48,7 +48,10 @@ export async function playOverSsh(options: SshStormOptions, print: (text: string
   return Number(silent.length > 0)
 }
 
-async function playScenes({ seed, only, checkout, isSabotaged }: SshStormOptions, onEnd: (story: Story, isBroken: boolean) => void): Promise<void> {
+async function playScenes(
+  { seed, only, checkout, isSabotaged }: SshStormOptions,
+  onEnd: (story: Story, isBroken: boolean) => void,
+): Promise<void> {
   const random = new Random(seed)
   const cleanUps: (() => void)[] = []
   const cleanUp = (): void => cleanUps.splice(0).forEach((one) => one())

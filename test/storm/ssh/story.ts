@@ -29,7 +29,7 @@ export interface Build {
  */
 export type Cause = 'down' | 'cut' | 'killed' | 'timeout' | 'hook' | 'link' | 'doubt' | 'race'
 
-/** What a command was asked to do. */
+/** The words of a command, and their meaning for the checks. */
 export interface Intent {
   readonly kind: 'send' | 'undo' | 'releases'
   readonly words: readonly string[]
