@@ -22,29 +22,29 @@ export interface LockedHost {
   unlock(): Promise<void>
 }
 
-/** Called before each pause. It may throw to end the wait. */
-export type OnWait = (operator: string, host: string) => void
+/** Called before each pause. Returns the error for a command that has to end during this wait. */
+export type OnWait = (operator: string, host: string) => Error
 
 /** A name for the locks of this command: a random word, and then the operator as other operators are told. */
 export function commandName(): string {
-  return `${randomBytes(6).toString('hex')} ${writerName()
-    .replaceAll(/[^!-~]/g, '?')
-    .slice(0, MAX_SHOWN_CHARACTERS)}`
+  const operator = writerName().replaceAll(/[^!-~]/g, '?')
+  return `${randomBytes(6).toString('hex')} ${operator.slice(0, MAX_SHOWN_CHARACTERS)}`
 }
 
-/** The `onWait` of a command: it says for whom the command waits, and ends the wait with `--timeout`. Errors: dest-busy. */
-export function waitingAt(path: string, command: { note(sentence: string): void; leftMs(): number }): OnWait {
+/** The `onWait` of a command: it says once for whom the command waits. */
+export function waitingAt(path: string, command: { note(sentence: string): void }): OnWait {
   const told = new Set<string>()
   return (operator, host) => {
-    if (command.leftMs() === 1) throw fail('dest-busy', { operator, path, host })
     if (!told.has(operator)) command.note(`Waiting for ${operator}, who is deploying to ${path} on ${host}.`)
     told.add(operator)
+    return fail('dest-busy', { operator, path, host })
   }
 }
 
-/** Resolves once it has all locks. Errors: those of `onWait`, and the signal's reason. */
+/** Resolves once it has all locks. Errors: that of `onWait`, if the signal ends a wait. */
 export async function takeAll(hosts: readonly LockedHost[], onWait: OnWait, signal: AbortSignal): Promise<void> {
   const [first] = hosts.toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  let unfinished: Error | undefined
   for (let blocked = first; blocked !== undefined;) {
     const begunAt = performance.now()
     const tried = new Set<LockedHost>()
@@ -57,11 +57,11 @@ export async function takeAll(hosts: readonly LockedHost[], onWait: OnWait, sign
     }
     // Only the host that was busy is asked during the wait.
     const busy = (await tryOn([blocked])) ?? (await tryOn([first!])) ?? (await tryOn(hosts))
+    if (signal.aborted && unfinished !== undefined) throw unfinished
     if (busy === undefined) return
     await Promise.all([...tried].map((host) => host.unlock()))
     blocked = busy.host
-    onWait(busy.holder.replace(/^\S+ /, ''), blocked.name)
+    unfinished = onWait(busy.holder.replace(/^\S+ /, ''), blocked.name)
     await pause(awakeClock, Math.random() * (PAUSE_MS + 4 * (performance.now() - begunAt)), signal)
-    signal.throwIfAborted()
   }
 }
