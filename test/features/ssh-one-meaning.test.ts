@@ -93,7 +93,7 @@ async function playSequence(t: TestContext, shape: keyof typeof SOURCES, seed: n
 function differencesOf(one: unknown, other: unknown, field: string = ''): string[] {
   if (!(one instanceof Object && other instanceof Object))
     return one === other ? [] : [`  ${field}: ${JSON.stringify(one)} against ${JSON.stringify(other)}`]
-  const keys = Object.keys({ ...one, ...other })
+  const keys = [...new Set([...Object.keys(one), ...Object.keys(other)])]
   return keys.flatMap((key) => differencesOf(Reflect.get(one, key), Reflect.get(other, key), `${field}.${key}`))
 }
 

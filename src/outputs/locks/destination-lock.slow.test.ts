@@ -187,10 +187,9 @@ test('a whole delivery between the plan of another one and its lock leaves no mi
   const [slow, quick] = [members[0]!, members[1]!]
   const options = { overwrite: true, placing: { delete: true } }
   await writeOutput(treeOf({ kept: 'same' }), site, { ...options, writer: slow.writer }, slow.host)
-  const { take } = OutputLock.prototype
   const overtake = async function (this: OutputLock): Promise<boolean> {
     await writeOutput(treeOf({ kept: 'other', quick: '' }), site, { ...options, writer: quick.writer }, quick.host)
-    return take.call(this)
+    return this.take()
   }
   context.mock.method(OutputLock.prototype, 'take').mock.mockImplementationOnce(overtake)
   await writeOutput(treeOf({ kept: 'same', slow: '' }), site, { ...options, writer: slow.writer }, slow.host)
