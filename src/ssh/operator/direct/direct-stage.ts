@@ -116,7 +116,9 @@ export class DirectStage {
     this.#shell.atExit('stages', this.#cleanup() + droppingCleanup(record, this.#isKept))
     const script = [
       cleaning === 'keep' ? savingKept(record, { name: this.#name, key: this.#key() }, this.#cleanup()) : '',
-      cleaning === 'only-now' ? '' : clearingDead(record) + savingCleanup(record, cleaning === 'keep' ? releasing : this.#shell.cleanup),
+      // Resumed stages may be so old that they would be cleared too.
+      cleaning === 'only-now' || making === '' ? '' : clearingDead(record),
+      cleaning === 'only-now' ? '' : savingCleanup(record, cleaning === 'keep' ? releasing : this.#shell.cleanup),
       making || ':',
     ]
     const answer = await this.#shell.ask('the making of directories', script.join(''), { paths: this.made.length })

@@ -50,6 +50,15 @@ test('bytes of an older source are not kept, although it has the same sizes', GN
   assertWhole(host)
 })
 
+test('a try without a time limit resumes stages that are older than a week', GNU, async (t) => {
+  const { host } = await broken(t)
+  host.fake('find', 'real "$@"')
+  const slot = join(host.records, '../..')
+  for (const name of fs.readdirSync(slot)) fs.utimesSync(join(slot, name), 1, 1)
+  await host.send('app', 'app')
+  assertWhole(host)
+})
+
 test('a source with other files removes the kept stages', GNU, async (t) => {
   const { host } = await broken(t)
   fs.rmSync(join(host.sources, 'app/large'))
