@@ -60,12 +60,28 @@ set_up_ssh() {
     echo 'Include ~/.ssh/config /etc/ssh/ssh_config'
   } > "$folder/config"
   mkdir "$folder/bin"
-  printf '#!/usr/bin/env bash\nexec %q -F %q "$@"\n' "$ssh" "$folder/config" > "$folder/bin/ssh"
+  printf '#!/usr/bin/env bash\n%s\nrun_ssh %q %q "$@"\n' "$(declare -f run_ssh)" "$ssh" "$folder/config" > "$folder/bin/ssh"
   chmod +x "$folder/bin/ssh"
   PATH=$folder/bin:$PATH
   # For the hosts of an inventory, the inputs win over ansible.cfg.
   [[ -z $user ]] || export ANSIBLE_REMOTE_USER=$user
   [[ -z $port ]] || export ANSIBLE_REMOTE_PORT=$port
+}
+
+# Runs the ssh $1 with the settings in $2. ssh reads only its last -F, so the file of an inventory is appended to a copy of the settings.
+# polycast's own arguments begin with -T -x. A -F before them is that of --ssh-command, which replaces the settings.
+run_ssh() {
+  local args=("$1" -F "$2") config=$2 word previous='' is_own=''
+  for word in "${@:3}"; do
+    if [[ -n $is_own && $previous == -F ]]; then
+      [[ $word != none ]] || word=/dev/null
+      cat -- "$config" "$word" > "$config.$$" || exit 255
+      word=$config.$$
+    fi
+    [[ "$previous $word" != '-T -x' ]] || is_own=1
+    args+=("$word") previous=$word
+  done
+  exec "${args[@]}"
 }
 
 # ssh refuses a key that others may read, or that lacks its last newline.

@@ -193,6 +193,17 @@ echo 'c\\d' | cat -v >> /srv/hooked"`
     assert.equal(textAt(2, '/srv/from').split(' ')[0], hosts.lan.address(1))
   })
 
+  await t.test("an inventory's own configuration of ssh applies together with the inputs, also at its jump host", async () => {
+    await putFile(runner.at('ssh.cfg'), 'Host web2\n  ProxyJump web1\n')
+    const vars = { ansible_ssh_args: '-F ssh.cfg' }
+    await runner.run({
+      hosts: JSON.stringify({ web: { hosts: ['web2'], vars } }, undefined, 2),
+      destination: '/srv/configured',
+      arguments: `--then 'echo $SSH_CLIENT > /srv/by'`,
+    })
+    assert.equal(textAt(2, '/srv/by').split(' ')[0], hosts.lan.address(1))
+  })
+
   await t.test('an input that cannot work is refused by its name', async () => {
     const wrong = {
       hosts: ' \n',
