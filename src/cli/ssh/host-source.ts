@@ -3,6 +3,7 @@ import { readdir, stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { dirname } from 'node:path'
+import { STICKY } from '../../outputs/disk/permissions.ts'
 import { targetsOf, type ListedHost } from '../../ssh/shared/host-list.ts'
 import { readInputFile } from '../arguments/input-file.ts'
 import { entriesInList, listText } from '../arguments/saved-list.ts'
@@ -60,9 +61,12 @@ export async function readHosts(value: string, reading: Reading): Promise<Listed
     return inventoryIn(source, '', `${name} is taken as an inventory script.`)
   }
   const variables = isPipe || flag !== '--ssh' ? undefined : await nameIn(dirname(path), VARIABLE_FOLDER)
-  const listed = await listIn(text, name, reading).catch((error: unknown) => {
+  const listed = await listIn(text, name, reading).catch(async (error: unknown) => {
     // Ansible would take the other words of an MPI file, such as port=2222, for variables without an effect.
     if (/\sslots\s*=/.test(text) && !/ansible_|^\s*\[/m.test(text)) throw error
+    // An inventory can run commands, and in a directory like /tmp any user can make one with the name of a host.
+    if (!isNamedFile && ![0, process.getuid?.()].includes(found?.uid) && ((await stat('.')).mode & STICKY) !== 0)
+      throw await failure('usage', { reason: `${name} is another user's file. To read it as an inventory, write ./${name}.${wayOut}` })
     // A line of JSON may hold all passwords of an inventory.
     const cause = text.trimStart().startsWith('{') ? '' : ` ${(error as Error).message}`
     return inventoryIn(source, text, `${name} is neither a list of hosts nor an inventory that can be read.${cause}${wayOut}`)

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { chmod, chown, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test, type TestContext } from 'node:test'
@@ -154,9 +154,30 @@ test('a value in JSON that cannot be used is an error, and never leads to anothe
     for (const value of ['{{ other }}', { __ansible_vault: '$ANSIBLE_VAULT;1.1' }, ['a'], true])
       await assert.rejects(loginsWith({ [key]: value }), new RegExp(`The host web1 of .* in ${key}`))
   for (const args of ['-o "ProxyJump=a', 'bastion', '-J']) await assert.rejects(loginsWith({ ansible_ssh_args: args }), /an open quote/)
-  await assert.rejects(loginsWith({ ansible_ssh_executable: 'tsh' }), /by the program tsh/)
-  const flags = { sshCommand: 'ssh -J gate' }
-  assert.deepEqual(await loginsWith({ ansible_ssh_executable: 'tsh', ansible_ssh_args: '-J {{ gate }}' }, flags), ['web1 web1'])
+  for (const args of ['-J {{ gate }}', '-o {{ option }}', '-o A=b {% if c %}-J d{% endif %}'])
+    await assert.rejects(loginsWith({ ansible_ssh_args: args }), /has a template/)
+  assert.deepEqual(await loginsWith({ ansible_ssh_args: '-J {{ gate }}' }, { sshCommand: 'ssh -J gate' }), ['web1 web1'])
+})
+
+test("an inventory's own program for ssh gets a note, and so does a template in an option that has no effect", async (t) => {
+  const vars = { ansible_ssh_executable: '{{ tools }}/tsh', ansible_ssh_args: '-o UserKnownHostsFile={{ inventory_dir }}/known' }
+  const notes: string[] = []
+  const ssh = [await saved(t, JSON.stringify({ web: { hosts: ['web1'], vars } }))]
+  assert.deepEqual(await loginsOf({ ssh }, notes), ['web1 web1'])
+  assert.match(notes.join(), /ansible_ssh_args has no effect[^]*ansible_ssh_executable has no effect/)
+})
+
+const AS_ROOT = { skip: process.getuid?.() !== 0 && 'NOT RUN: only root can give a file away' }
+
+test("another user's file in a directory like /tmp cannot take the place of a typed host", AS_ROOT, async (t) => {
+  const cwd = process.cwd()
+  t.after(() => process.chdir(cwd))
+  process.chdir(dirname(await saved(t, JSON.stringify({ all: { hosts: ['a'], vars: { ansible_ssh_args: '-o ProxyCommand=id' } } }))))
+  await chown('list', 65_534, 65_534)
+  assert.deepEqual(await loginsOf({ ssh: ['list'] }), ['a a -o ProxyCommand=id'])
+  await chmod('.', 0o1777)
+  await assert.rejects(loginsOf({ ssh: ['list'] }), /write \.\/list\. For the host of that name, write ssh:\/\/list\./)
+  assert.deepEqual(await loginsOf({ ssh: ['./list'] }), ['a a -o ProxyCommand=id'])
 })
 
 test('one address behind two jump hosts is two machines, and other settings get a note unless a flag replaces them', async (t) => {

@@ -24,7 +24,6 @@ const NAMES = {
   host: ['ansible_ssh_host', 'ansible_host'],
   user: ['ansible_ssh_user', 'ansible_user'],
   port: ['ansible_ssh_port', 'ansible_port'],
-  executable: ['ansible_ssh_executable'],
   args: ['ansible_ssh_args'],
   commonArgs: ['ansible_ssh_common_args'],
   extraArgs: ['ansible_ssh_extra_args'],
@@ -66,7 +65,7 @@ export function loginOf(
     if (text !== undefined) return text
     if (!lost.includes(key)) throw refuse(`has a value in ${key} that is neither a text nor a number.`)
     // The command's own jump host would win over the inventory's anyway.
-    if (!key.endsWith('_args') || !/\s-J|Proxy(?:Jump|Command)/i.test(sshCommand))
+    if (!key.endsWith('_args') || (mayChooseLogin(variables[key]) && !/\s-J|Proxy(?:Jump|Command)/i.test(sshCommand)))
       throw refuse(`has a template or an encrypted value in ${key}. Give --ssh the inventory itself, so that Ansible can evaluate it.`)
     note(`${key} has no effect here, since only Ansible can evaluate it.`)
     return undefined
@@ -74,9 +73,6 @@ export function loginOf(
   const connection = valueOf(NAMES.connection) ?? 'ssh'
   if (!SSH_CONNECTION.test(connection))
     throw refuse(`is reached by ${connection}, not by ssh. Leave it out with --ssh-except or --ssh-group.`)
-  const executable = valueOf(NAMES.executable) ?? 'ssh'
-  if (sshCommand === '' && !/^(?:\/usr\/bin\/)?ssh$/.test(executable))
-    throw refuse(`is reached by the program ${executable}. Name it with --ssh-command.`)
   const [first = [], ...later] = [NAMES.args, NAMES.commonArgs, NAMES.extraArgs].map((names) => {
     const options = optionsIn(valueOf(names) ?? '')
     if (options === undefined) throw refuse(`has an open quote or a stray word in ${names[0]}.`)
@@ -113,6 +109,12 @@ function setOne(names: readonly string[], variables: Variables): string | undefi
   return names.find((name) => (variables[name] ?? undefined) !== undefined)
 }
 
+/** Whether arguments with templates may choose the machine or the user. A template in the place of an option may be any option. */
+function mayChooseLogin(args: unknown): boolean {
+  const options = typeof args === 'string' ? optionsIn(args.replaceAll(/\{\{.*?\}\}/gs, 'ProxyJump')) : undefined
+  return options?.some(({ key }) => APPLIED.test(key)) ?? true
+}
+
 /** Splits arguments of ssh as Python's shlex does. A key is an option's name, or a flag. Undefined if they are malformed. */
 function optionsIn(text: string): { key: string; value: string | undefined }[] | undefined {
   if (text.replaceAll(WORD, '').trim() !== '') return undefined
@@ -129,6 +131,8 @@ function optionsIn(text: string): { key: string; value: string | undefined }[] |
 }
 
 function noteUnused(variables: Variables, flags: LoginFlags, note: (sentence: string) => void): void {
+  if (flags.sshCommand === undefined && !/^(?:\/usr\/bin\/)?ssh$/.test(textOf(variables['ansible_ssh_executable']) ?? 'ssh'))
+    note('ansible_ssh_executable has no effect here, so the ssh on the PATH logs in; see --ssh-command.')
   const key = setOne(['ansible_ssh_private_key_file', 'ansible_private_key_file'], variables)
   if (key !== undefined && !/\s-i|IdentityFile/i.test(flags.sshCommand ?? ''))
     note(`${key} has no effect here; ssh takes a key from its agent, from ~/.ssh/config, or from -i in its command.`)
