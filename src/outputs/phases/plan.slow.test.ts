@@ -39,6 +39,13 @@ test("when delete would remove another user's folder, the output is refused befo
   assert.equal(deliver({ index: 'v2' }, { delete: true, spare: ['/cache'] }).files?.written, 1)
 })
 
+test("a stage that another user's killed delivery has left does not stop delete, and is reported as left", onlyRoot, (context) => {
+  const { site, deliver } = makeSite(context, {})
+  fs.mkdirSync(join(site, '.polycast-0123abcd', 'sub'), { recursive: true, mode: 0o700 })
+  const { error, files } = deliver({ index: 'v2' }, { delete: true })
+  assert.deepEqual([error, files?.written, files?.left?.count], [undefined, 1, 1])
+})
+
 test('steps that the user may not take are found before the first change', onlyRoot, (context) => {
   const { site, assertRefused } = makeSite(context, { 'theirs/a': 'v1', z: 'v1' })
   for (const name of ['theirs', 'z']) fs.chownSync(join(site, name), 0, 0)

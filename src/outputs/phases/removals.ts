@@ -101,7 +101,10 @@ class RemovalSearch {
   /** Looks through the content's existing directories, except those behind links. */
   async findOthers(): Promise<void> {
     const job = this.#job
-    const onStuck = (path: string): void => void (this.#found.obstacle ??= path)
+    // The stage of another user's killed delivery is no obstacle, since it would block this user until that one delivers again.
+    const onStuck = (path: string): void => {
+      if (!isInStage(path)) this.#found.obstacle ??= path
+    }
     for (const { entry, action, record } of this.#steps) {
       if (entry.kind !== 'directory' || action !== 'keep' || record?.kind === 'entered') continue
       const home = pathIn(job, entry.path)
