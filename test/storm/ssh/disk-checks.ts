@@ -72,12 +72,17 @@ export function* checkBuild(turn: Turn): Iterable<string> {
   for (const [path] of strays) if (!isOfAnotherList(turn, build, path)) yield `it has ${build.name}, and also ${path}`
 }
 
-/** After a delivery that has succeeded, no stage, lock or partial file is left. The stage of a killed writer waits for that user. */
+/**
+ * After a delivery that has succeeded, no stage, lock or partial file is left. The stage of a killed writer waits for that user's next
+ * delivery, and that of a killed agent for a relayed one (docs/operating/ssh.md#what-stays-on-a-host).
+ */
 export function* checkFiles({ round, earlier, host }: Turn): Iterable<string> {
   if (round.causes[host] !== undefined || !round.commands.every((command) => hasWritten(command, host))) return
-  const writersOf = ({ commands }: Round): number[] => commands.map(({ writer }) => UIDS[writer])
-  const killed = earlier.filter(({ causes }) => causes[host] === 'killed').flatMap(writersOf)
-  const absent = killed.filter((uid) => !writersOf(round).includes(uid))
+  const isRelayed = ({ receipts }: Command): boolean => receipts[host]?.sshWay === 'relay'
+  const isClearedUp = (dead: Command): boolean =>
+    round.commands.some((one) => one.writer === dead.writer && (isRelayed(one) || !isRelayed(dead)))
+  const killed = earlier.flatMap(({ causes, commands }) => (causes[host] === 'killed' ? commands[0]! : []))
+  const absent: number[] = killed.filter((dead) => !isClearedUp(dead)).map(({ writer }) => UIDS[writer])
   for (const [path, { uid }] of round.after[host])
     if (HIDDEN.test(basename(path)) && !HISTORY.test(path) && (path.includes('-lock-') || !absent.includes(uid))) yield `/${path} is left`
 }
