@@ -58,6 +58,20 @@ test("a user is warned of another user's list only while that is the newer one",
   assert.deepEqual([second.warnings, fs.existsSync(own)], [[], false])
 })
 
+test('other users are told of a list before it is written, since the agent may be killed, and not afterwards if it never was', async (t) => {
+  const { cacheFolder, begin, twin } = makeHost(t)
+  const path = join(cacheFolder, `polycast-lists-${process.getuid!()}`, twin)
+  const idle = await begin()
+  assert.ok(fs.existsSync(path))
+  await idle.end()
+  assert.ok(!fs.existsSync(path))
+  const writing = await begin()
+  writing.write('list', 5000)
+  await writing.end()
+  await (await begin()).end()
+  assert.equal(fs.statSync(path).mtimeMs, 5000)
+})
+
 test('the stages that the direct way has kept are removed once the relayed way has written the destination', async (t) => {
   const { dest, begin } = makeHost(t)
   const idle = await begin()

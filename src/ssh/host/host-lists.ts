@@ -44,12 +44,15 @@ export async function openLists(dataDirectory: string, wishes: ListWishes): Prom
     if (own !== shared) await replaceByLink(own, shared)
   }
   await sharing().catch(() => undefined)
+  // An agent that is killed cannot tell of its list afterwards. So that is done now, and corrected at the end.
+  if (real !== undefined) await announce(dirname(place), recordNameOf(real), begunAt).catch(() => undefined)
   const close = async (): Promise<void> => {
     if (own !== shared) await fs.unlink(own).catch(() => undefined)
     const written = await realPath((tree ?? file)?.dest ?? '').catch(() => '')
     const name = recordNameOf(written)
-    const isWritten = (await timeOf(join(shared, name))) >= begunAt
-    if (isWritten && tree !== undefined && !isCleaning) await announce(dirname(place), name).catch(() => undefined)
+    const writtenAt = await timeOf(join(shared, name))
+    const isWritten = writtenAt >= begunAt
+    if (tree !== undefined) await announce(dirname(place), name, writtenAt).catch(() => undefined)
     // A script that is newer than this command belongs to a delivery that has come after it.
     const isOutdated = async (path: string): Promise<boolean> => isWritten && (await timeOf(path)) < begunAt
     await runScripts(
@@ -114,12 +117,16 @@ async function usersSince(at: number, bases: readonly string[], name: string): P
   return [...users]
 }
 
-async function announce(base: string, name: string): Promise<void> {
+/** Gives the twin of a list the time `at`, or removes it if that is -Infinity. */
+async function announce(base: string, name: string, at: number): Promise<void> {
   const folder = join(base, OWN_LISTS)
   await fs.mkdir(folder, 0o700).catch(() => undefined)
   if (!(await isOwnFolder(folder))) return
   await fs.chmod(folder, 0o711)
-  await fs.writeFile(join(folder, `${machineName()}.${name}`), '')
+  const twin = join(folder, `${machineName()}.${name}`)
+  if (at === -Infinity) return fs.rm(twin, { force: true })
+  await fs.writeFile(twin, '')
+  await fs.utimes(twin, at / 1000, at / 1000)
 }
 
 async function withdraw(base: string): Promise<void> {
