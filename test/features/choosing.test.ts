@@ -78,11 +78,16 @@ test('choosing files', async (t) => {
     }
   })
 
-  await t.test('when a script has a terminal and nobody answers, --delete goes on with a warning', async (asking) => {
-    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--delete', '--timeout', '20s']
+  await t.test('a question that nobody answers removes nothing, unless the input of a script has ended', async (asking) => {
+    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--delete', '--dest', 'unattended']
     await put(n1.received('unattended'), { 'shop/index': 'own' })
-    const terminal = new Terminal(asking, [...command, '--dest', 'unattended'], { env: { ...process.env, CI: '' } })
-    assert.deepEqual([await terminal.ended, await namesIn(n1.received('unattended'))], [0, ['index']])
+    const waiting = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
+    await waiting.answer(/anyway/, '\x03')
+    assert.notEqual(await waiting.ended, 0)
+    assert.deepEqual(await namesIn(n1.received('unattended')), ['shop', 'shop/index'])
+    const script = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
+    script.type('\x04')
+    assert.deepEqual([await script.ended, await namesIn(n1.received('unattended'))], [0, ['index']])
   })
 
   await t.test('links that lead outside are named, and --copy-links sends their targets', async () => {

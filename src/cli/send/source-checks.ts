@@ -6,7 +6,7 @@ import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { isThere } from '../arguments/exact-paths.ts'
 import type { Context } from '../client/context.ts'
 import { Failure, failure } from '../client/failure.ts'
-import { formatDuration, printable } from '../terminal/formatting.ts'
+import { printable } from '../terminal/formatting.ts'
 
 /** Gives an order, and returns its receipts. */
 type Receipts = (order: SendOrder) => Promise<Receipt[]>
@@ -16,8 +16,6 @@ type Answer = string | undefined | typeof NO_ANSWER
 
 /** The longest wait for the dry run that precedes a question. */
 const DRY_RUN_MS = 20_000
-/** The wait for an answer about `--delete`. A script that was started at a terminal looks like a person, and gives none. */
-const ANSWER_MS = 15_000
 /** If the input ends sooner than this, nobody has read the question and pressed Ctrl-D. */
 const READING_MS = 500
 
@@ -77,20 +75,14 @@ async function confirmEmpty(context: Context, order: SendOrder, path: string, dr
   return { ...order, allowEmpty: true }
 }
 
-/** Guards against `--delete` in the directory above the one that was meant. Without an answer, the order is given as it was typed. */
+/** Guards against `--delete` in the directory above the one that was meant. A script whose input has ended is not stopped. */
 async function confirmDelete(context: Context, order: SendOrder, dryRun: readonly Receipt[]): Promise<void> {
   const losers = dryRun.filter(({ preview }) => preview?.warning !== undefined)
   if (losers.length === 0) return
-  // Most of `--timeout` is left for the delivery.
-  const waitMs = Math.ceil(Math.min(ANSWER_MS, (order.timeoutMs || Infinity) / 4))
   const danger = `On ${await membersOf(losers)}, ${printable(losers[0]!.preview!.warning!)}`
   const askedAt = performance.now()
-  const answer = await answerTo(
-    context,
-    `${danger} It goes on in ${formatDuration(waitMs)} unless you answer. Deliver it anyway? [y/N] `,
-    waitMs,
-  )
-  const isUnattended = answer === NO_ANSWER || (answer === undefined && performance.now() - askedAt < READING_MS)
+  const answer = await answerTo(context, `${danger} Deliver it anyway? [y/N] `, order.timeoutMs)
+  const isUnattended = answer === undefined && performance.now() - askedAt < READING_MS
   if (context.interrupted.aborted || !(isUnattended || isYes(answer)))
     throw await failure('usage', { reason: 'Nothing was delivered. --dry-run lists the removals, and --max-delete 100% allows them.' })
 }
