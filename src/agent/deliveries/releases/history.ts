@@ -24,6 +24,8 @@ export interface Folder {
    * they are unknown: an earlier version has made the folder, or they are too many.
    */
   alteredByHooks?: string[] | undefined
+  /** It has been in use, and a later run of its hook `before` has failed or was cut off. An undo has to run that hook again. */
+  isHalfBuilt?: boolean | undefined
   /** The paths that have become shared since the folder was made. It may have files of its own there. */
   shared?: string[] | undefined
 }
@@ -159,6 +161,7 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
         files: count.optional(),
         missingWhenLeft: count.optional(),
         alteredByHooks: z.array(z.string()).optional(),
+        isHalfBuilt: z.boolean().optional(),
         shared: z.array(z.string().refine((path) => !path.split('/').includes('..'))).optional(),
       }),
     ),

@@ -26,7 +26,7 @@ import type { ReleaseOrder, StagedRelease, WriteContent } from './release-stagin
 import { noteShared } from './own-files.ts'
 import { barePath, linkShared } from './shared-paths.ts'
 import type { ReadSamples } from './shared-paths.ts'
-import { contentAt, finishInterrupted, runHook, runSwitch } from './switching.ts'
+import { contentAt, finishInterrupted, noteHistory, runHook, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
 import { wayBack } from './way-back.ts'
 
@@ -50,6 +50,8 @@ export interface Readied {
   warnings?: readonly string[]
   beforeHook?: HookResult | undefined
   onceHook?: HookResult | undefined
+  /** The hooks have run in the folder that is in use. */
+  isInUse?: boolean
 }
 
 /** The content of a release. An undo to a folder that is still there has none. */
@@ -110,6 +112,11 @@ export class Releases {
     })
   }
 
+  /** See `Folder.isHalfBuilt`. It waits for no other call. */
+  isHalfBuilt(place: ReleasePlace, order: ReleaseOrder): Promise<boolean> {
+    return this.#at(place, async (workspace) => workspace !== undefined && folderFor(workspace, order)?.isHalfBuilt === true)
+  }
+
   /**
    * Forgets an earlier switch under a delivery's id, so that the delivery is carried out. It is from an earlier try, or from another
    * delivery: the history outlives ledgers and clusters, and an id may be used again.
@@ -149,22 +156,26 @@ export class Releases {
       if (folder === undefined) throw missing(place, order)
       const link = linkTo(folder.name)
       const isInUse = (await layout.folderInUse()) === folder.name
+      // The repair takes back the hook's earlier work, and the hook may begin by removing the rest.
+      if (hookName !== undefined && history.switches.some(({ to }) => to === link)) await noteHalfBuilt(workspace, folder, true)
       await restorePrograms(workspace, folder)
       const files =
         isInUse && content !== undefined
           ? await repair(layout.pathOf(link), (await stateOf(workspace, folder, 'names')).dangling, order, content.write)
           : await refill(workspace, folder, order, content)
-      if (isInUse && content === undefined) return {}
+      if (isInUse && content === undefined && hookName === undefined) return {}
       const rights = await orderedRights(placing, 0, layout.path)
       await noteShared(workspace, shared.map(barePath))
       const linkParts = { layout, rights, records: workspace.records, samples: content?.samples ?? async function* () {} }
       const warnings = await linkShared(linkParts, folder.name, shared)
       const previous = await layout.link()
       const beforeHook = await before(link, previous)
+      if (beforeHook !== undefined && beforeHook.problem === undefined) await noteHalfBuilt(workspace, folder, undefined)
       const once = { deliveryId, hookName: isFirst && beforeHook?.problem === undefined ? order.once : undefined, interruptions: 0 }
       return {
         files,
         ...(warnings.length > 0 && { warnings }),
+        ...(isInUse && { isInUse }),
         beforeHook,
         onceHook: await runHook(workspace, once, 'once', link, previous),
       }
@@ -308,6 +319,12 @@ export class Releases {
 
 function missing({ path }: ReleasePlace, { contentId }: ReleaseOrder): Error {
   return fail('release-missing', { id: contentId, path })
+}
+
+async function noteHalfBuilt(workspace: Workspace, folder: Folder, isHalfBuilt: true | undefined): Promise<void> {
+  if (folder.isHalfBuilt === isHalfBuilt) return
+  folder.isHalfBuilt = isHalfBuilt
+  await noteHistory(workspace)
 }
 
 async function wholeFolder(workspace: Workspace, order: ReleaseOrder): Promise<Folder | undefined> {

@@ -13,7 +13,7 @@ const releaseInfo = answer(
   'One step in the history of a destination. Sending the content that is already on top adds no step.',
   {
     id: text.describe('the first delivery of the step'),
-    repeats: z.array(text).describe('the later deliveries of the same content'),
+    repeats: z.array(text).describe('the other deliveries of the same content'),
     contentId: optional(text),
     name: text,
     selector: text,

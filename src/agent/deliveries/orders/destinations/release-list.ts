@@ -33,17 +33,24 @@ export function releasesOf(history: History, wanted: ReadonlySet<string | undefi
 }
 
 function infoOf(line: History, group: History, lapses: Lapses): { -readonly [Key in keyof ReleaseInfo]: ReleaseInfo[Key] } {
-  const { id, contentId, createdAt, origin, settings } = line[0]!
+  // A try that has failed or was killed does not lend its id to the one that has succeeded.
+  const named = line.find(({ verdict }) => verdict === 'good') ?? line[0]!
+  const { id, contentId, createdAt, origin, settings } = named
   const last = line.at(-1)!
   const step = stepsOf(group).find((one) => one.includes(last))
-  const isGood = line.some(({ verdict }) => verdict === 'good')
   const standing = deliveriesOf(step ?? line).filter(({ isStanding }) => isStanding)
   const lapse = standing.every((one) => lapses.has(one.id)) ? lapses.get(standing.at(-1)?.id ?? '') : undefined
   return {
-    ...{ id, repeats: line.slice(1).map((entry) => entry.id), name: settings.name, selector: last.selector, createdAt },
+    ...{
+      id,
+      repeats: line.filter((entry) => entry !== named).map((entry) => entry.id),
+      name: settings.name,
+      selector: last.selector,
+      createdAt,
+    },
     ...(contentId && { contentId }),
     ...(origin && { origin }),
-    state: !isGood ? last.verdict : step === undefined ? 'undone' : 'good',
+    state: named.verdict !== 'good' ? last.verdict : step === undefined ? 'undone' : 'good',
     isDesired: false,
     isStanding: standing.length > 0,
     ...(lapse !== undefined && { lapse }),

@@ -61,6 +61,34 @@ test('a release that is sent again adds no step, and its undo brings all members
   assert.deepEqual([(await undo(site)).state, site.versions], ['done', 'v1 v1'])
 })
 
+test('an undo builds a release again only if a later run of its hook before has failed there', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci'], 1)
+  const built = { before: 'restart' }
+  const first = await release(site, 'v1', built)
+  await site.fails('web1', 'v1')
+  assert.match(receiptOf(await release(site, 'v1', built), 'web1').error!.message, /has run in the release that is in use/)
+  await rm(join(site.bed.directory, 'fails-web1-v1'))
+  await release(site, 'v2', built)
+  for (const expected of [['web1 v1', 'web1 v1'], ['web1 v1']]) {
+    const runs = site.runs.length
+    assert.deepEqual([(await undo(site, 'app', { toRelease: first.id })).state, site.runs.slice(runs)], ['done', expected])
+    await release(site, 'v2', built)
+  }
+})
+
+test('a release is listed under the id of the try that has succeeded', async (t) => {
+  const site = await ReleaseBed.open(t, ['ci'], 1)
+  await site.fails('web1', 'v1')
+  const failed = await release(site, 'v1')
+  await rm(join(site.bed.directory, 'fails-web1-v1'))
+  const good = await release(site, 'v1')
+  const [{ releases } = assert.fail()] = await site.bed.awaited(site.bed.of('ci').destinations.list('srv'))
+  assert.deepEqual(
+    releases.map(({ id, state, repeats }) => [id, state, repeats]),
+    [[good.id, 'good', [failed.id]]],
+  )
+})
+
 test('releases that failed or were halted are skipped, and --to-release chooses any', async (t) => {
   const site = await ReleaseBed.open(t, ['ci'], 3)
   await release(site, 'v1')

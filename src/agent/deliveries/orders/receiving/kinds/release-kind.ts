@@ -13,6 +13,7 @@ import type { OrderContent } from '../order-content.ts'
 import type { Fetched, FinalStep, OrderKind, Outcome } from '../order-kind.ts'
 
 const NO_FILES: PlacedFiles = { written: 0, unchanged: 0, removed: 0, changedHere: 0 }
+const IN_RUNNING_RELEASE = 'it has run in the release that is in use, which may be broken until it is sent again'
 
 export function releaseKind(content: OrderContent): OrderKind {
   const prepare = async (): Promise<string> => {
@@ -57,12 +58,14 @@ export function switchStep(
         warnings,
         beforeHook,
         onceHook,
+        isInUse,
       } = await (await parts.releases()).ready(place, order, fetched, isFirst)
       const files = warnings === undefined ? placed : { ...NO_FILES, ...placed, warnings: [...(placed?.warnings ?? []), ...warnings] }
       const outcome = { ...(files && { files }), ...(beforeHook && { beforeHook }), ...(onceHook && { onceHook }) }
       const last = onceHook ?? beforeHook
       if (last?.problem === undefined) return outcome
-      const error = fail('hook-failed', { name: last.name, problem: last.problem, outcome: 'the node has not switched' })
+      const result = isInUse === true ? IN_RUNNING_RELEASE : 'the node has not switched'
+      const error = fail('hook-failed', { name: last.name, problem: last.problem, outcome: result })
       return { ...outcome, status: 'failed', error: serialiseError(error) }
     },
     // After a failed hook another content is in use; the receipt names the one that was delivered.

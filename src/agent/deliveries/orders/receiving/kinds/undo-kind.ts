@@ -26,14 +26,14 @@ async function returnTo(content: OrderContent, { contentId, isTree }: NonNullabl
   const { parts, record } = content
   const [place, releases] = await Promise.all([content.resolve(), parts.releases()])
   content.checkSigner(contentId)
-  // When the existing folder is reused, the hook `before` is skipped, because it already ran when the folder was new.
+  // When the existing folder is reused, the hook `before` is skipped, because it already ran there, unless its last run has failed.
   const whole = releaseOrderOf(content, contentId, isTree)
   const { before: _before, ...order } = whole
   if (record.isRetry === true && record.isPlacing !== true) await releases.forget(place, order, true)
   const reuse = async (isLastResort: boolean): Promise<Fetched | undefined> => {
     const differingFiles = await releases.reserve(place, whole, isLastResort)
     if (differingFiles === undefined) return undefined
-    const step = switchStep(content, place, order)
+    const step = switchStep(content, place, (await releases.isHalfBuilt(place, whole)) ? whole : order)
     // The check after the switch counts only missing files, so this count, which includes changed files, replaces it.
     const counted = differingFiles > 0 ? { differingFiles } : {}
     return { final: { ...step, apply: async (spared) => ({ ...(await step.apply(spared)), ...counted }) } }
