@@ -14,14 +14,16 @@ const NEEDS = {
 }
 
 /** One script as `RemoteShell` frames it. Files and the program's frames lie between such scripts. */
-const FRAMED = /(?<=(?:polycast-[\da-f]{16}|exec \S*sh)\n)\{ [^]*?\[ "\$line" = polycast-[\da-f]+ \] \|\| exit; \}$/gm
+const FRAMED = /(?<=(?:polycast-[\da-f]{16}|exec \S*sh|\n:)\n)\{ [^]*?\[ "\$line" = polycast-[\da-f]+ \] \|\| exit; \}$/gm
 /** A quoted word that a shell will run. shellcheck does not look into these. */
 const NESTED = /(?:sh -c |at_exit=|eval )((?:'[^']*'|\\')+)/g
 
 /** The findings that are no faults, by their code and the text at their place. */
 const ACCEPTED: Readonly<Record<number, RegExp>> = {
-  // Some tools that download take the URL, and others its parts.
-  2034: /^(?:url|address|port|path)=/,
+  // Only some logins need these: the tools that download take the URL or its parts, and the others are for hooks and sudo.
+  2034: /^(?:url|address|port|path|explaining|given_path)=/,
+  // The loop reads the lines of a long listing, with a line end as the only separator.
+  2045: /^\$\(ls -ldn /,
   // A list that the operator has made may have one item.
   2043: /^'/,
   // The output is split on purpose, or is one word.
@@ -75,9 +77,9 @@ test('shellcheck accepts the scripts of the direct way, of sudo and of the suppl
   await send([holder, ...relayed], 'app/sub/a', '--ssh-way', 'relay', '--ssh-clean')
 
   // The scripts of one login share their variables, so they are judged together.
-  const logins = readdirSync(at('saved')).map((name) => readFileSync(at('saved', name), 'latin1').match(FRAMED)!.join('\n'))
+  const logins = readdirSync(at('saved')).map((name) => scriptsIn(readFileSync(at('saved', name), 'latin1')))
   const scripts = logins.flatMap(withNested)
-  for (const word of ['sudo -S', 'mv -f', 'curl ', 'wget ', ' ssh-host '])
+  for (const word of [' -S -H ', 'mv -f', 'curl ', 'wget ', ' ssh-host '])
     assert.ok(
       scripts.some((text) => text.includes(word)),
       word,
@@ -96,6 +98,12 @@ test('shellcheck accepts the scripts of the direct way, of sudo and of the suppl
   })
   assert.deepEqual([...new Set(findings)], [])
 })
+
+function scriptsIn(input: string): string {
+  const scripts = input.match(FRAMED) ?? []
+  assert.equal(scripts.length, input.split('IFS= read -r line && [ "$line" = polycast-').length - 1, 'some scripts were not found')
+  return scripts.join('\n')
+}
 
 function withNested(script: string): string[] {
   const inner = [...script.matchAll(NESTED)].map(([, word]) => word!.replaceAll(/'([^']*)'|\\(')/g, '$1$2'))
