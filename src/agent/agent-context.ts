@@ -50,8 +50,7 @@ export interface TemporaryParts {
   readonly material: TrustMaterial
   /** Set on a host, which is an outbound member without an API. The offset turns its clock into the operator's. */
   readonly host?: Required<Pick<OutboundSettings, 'entrance' | 'site'>> & { readonly clockOffsetMs: number }
-  /** On a host: the name that other writers are told while they wait for it. */
-  readonly writerName?: string
+  readonly login?: DeliveriesOptions['login']
   /** Runs the data plane in the main thread. */
   readonly isSingleThreaded: boolean
   /** Gives the members that deliveries see. */

@@ -43,7 +43,7 @@ interface Membership extends SitePlace {
 }
 
 /** The settings of this process's only agent. The hooks include those of earlier releases, because an undo runs them. */
-let prepared: AgentWishes & { readonly dataDirectory: string }
+let prepared: AgentWishes & { readonly dataDirectory: string; readonly warnings: readonly string[] }
 let releases: readonly ArchivedRelease[] = []
 let running: Agent | undefined
 let isUnfinished = false
@@ -59,16 +59,16 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
   // The steps run backwards, so the lock outlasts the last switch and its entry in the log.
   host.atEnd(() => orderLock?.close())
   const log = wishes.releaseDest === undefined ? undefined : await readReleaseLog(wishes.releaseDest)
-  prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory }
+  prepared = { ...wishes, hooks: { ...log?.hooks, ...wishes.hooks }, dataDirectory: state.dataDirectory, warnings: lists.warnings }
   // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
   // time it can, so the host writes the entries again when its process ends.
   host.atEnd(() => keepReleases(host, releases))
-  return { releases: log?.entries ?? [], warnings: [...(log?.warnings ?? []), ...lists.warnings] }
+  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [] }
 }
 
 /** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, file, hooks, hookTimeoutMs, writerName } = prepared
+  const { name, dataDirectory, file, hooks, hookTimeoutMs, writerName, warnings } = prepared
   const clockOffsetMs = now - Date.now()
   const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
   const agent = await startTemporaryAgent({
@@ -79,7 +79,7 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       hook: Object.entries(hooks).map(([hook, command]) => `${hook}=${hookScript(command)}`),
       'hook-timeout': `${hookTimeoutMs}ms`,
     },
-    temporary: { material, host: { entrance, site, clockOffsetMs }, writerName },
+    temporary: { material, host: { entrance, site, clockOffsetMs }, login: { writerName, warnings } },
     fileBytes: file?.bytes,
     version: host.version,
     onFatal: host.crash,

@@ -80,10 +80,7 @@ export interface DeliveriesOptions {
   guard?: OrderGuard | undefined
   /** The client of etcd, if the option catalog names one. */
   decisions?: Decisions | undefined
-  /** The node serves a login over ssh, which may share a destination with the other logins of its group. */
-  isLogin?: boolean | undefined
-  /** See `LockOwner.shownName`. */
-  writerName?: string | undefined
+  login?: ReceivingParts['login']
   /** Releases that were ordered before this cluster began. */
   earlierReleases?: (() => History) | undefined
 }
@@ -156,8 +153,7 @@ export class Deliveries {
       destRoots,
       dataDirectory,
       guard: options.guard,
-      isLogin: options.isLogin,
-      writerName: options.writerName,
+      login: options.login,
       maxInbound: options.maxInbound ?? DEFAULT_MAX_INBOUND,
       callTimeoutMs,
     })

@@ -68,7 +68,10 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
         try {
           const { files } = await host.send('app', `${way}/app`, { placing, exclude })
           counts.direct++
-          return files
+          // A host without the program is warned where only an agent would be safe from other users.
+          const { warnings = [], ...others } = files!
+          const shared = warnings.filter((one) => !one.startsWith('Another user could have redirected'))
+          return { ...others, ...(shared.length > 0 && { warnings: shared }) }
         } catch (error) {
           if (!(error instanceof NeedsAgent)) throw error
           assert.deepEqual(treeAt(host.at(way), hasTimes), before, `TEST_SEED=${seed}, step ${step}: changed before giving up`)

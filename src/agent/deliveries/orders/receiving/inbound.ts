@@ -56,7 +56,6 @@ interface Parts extends Omit<ReceivingParts, 'releases' | 'writes' | 'writer'> {
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their coordinator. */
   readonly maxInbound: number
   readonly ranks: Ranks
-  readonly writerName?: string | undefined
 }
 
 type Input = ReceiverInput<InboundTerms, Receipt>
@@ -90,8 +89,10 @@ export class Inbounds {
     let loaded: Promise<Releases> | undefined
     // Most nodes never get a release, so the module is loaded at its first use.
     const releases = (): Promise<Releases> =>
-      (loaded ??= import('../../releases/releases.ts').then(({ Releases }) => new Releases(this.#parts, deliveredRecords(parts))))
-    const writer = { ...lockOwnerOf(calls.selfName, parts.dataDirectory), shownName: parts.writerName }
+      (loaded ??= import('../../releases/releases.ts').then(
+        ({ Releases }) => new Releases({ ...this.#parts, isLogin: parts.login !== undefined }, deliveredRecords(parts)),
+      ))
+    const writer = { ...lockOwnerOf(calls.selfName, parts.dataDirectory), shownName: parts.login?.writerName }
     this.#parts = { ...parts, hooks: shownHooks(parts), releases, writes: { count: 0 }, writer }
     this.#ranks = parts.ranks
     const receiver = new Receiver({

@@ -201,7 +201,8 @@ export class OrderContent {
     const { attributes, steps, createDirectories, path: dest = path } = this.record
     const holdsSources = attributes?.hasSeveralSources === true && steps?.isRelease !== true
     const warning = holdsSources || createDirectories ? await closedParentWarning(holdsSources ? dest : dirname(dest)) : undefined
-    return files === undefined || warning === undefined ? files : { ...files, warnings: [...(files.warnings ?? []), warning] }
+    const more = [...(this.parts.login?.warnings ?? []), ...(warning === undefined ? [] : [warning])]
+    return files === undefined || more.length === 0 ? files : { ...files, warnings: [...(files.warnings ?? []), ...more] }
   }
 
   /** Releases the content and its early stage. Call this only after the signal has aborted. */

@@ -40,8 +40,11 @@ export interface ReceivingParts {
   readonly destRoots: readonly string[]
   readonly dataDirectory: string
   readonly writer: LockOwner
-  /** See `DeliveriesOptions`. */
-  readonly isLogin?: boolean | undefined
+  /**
+   * Set if the node serves a login over ssh, which may share a destination with other logins. These are told `writerName` while they wait.
+   * The `warnings` are about the command's destination, and go into its receipt.
+   */
+  readonly login?: { readonly writerName: string; readonly warnings: readonly string[] } | undefined
   readonly callTimeoutMs: number
   /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined
