@@ -132,9 +132,9 @@ function isOfAnotherList({ round, earlier, host }: Turn, build: Build, path: str
   return sender.isDeleting !== true && sender.writer !== author.writer && isTold
 }
 
-function mayHaveWarned({ receipts, stderr }: Command, host: Host): boolean {
+function mayHaveWarned({ receipts }: Command, host: Host): boolean {
   const receipt = receipts[host]
-  const lines = [...(receipt?.files?.warnings ?? []), ...stderr.split('\n').filter((line) => line.includes(host))]
+  const lines = receipt?.files?.warnings ?? []
   return receipt === undefined || receipt.error?.code === 'ssh-lost' || lines.some((line) => line.includes('another list'))
 }
 
