@@ -35,14 +35,25 @@ const OWNER_EXECUTES = 0o100
 
 /**
  * Compares a destination with its record, and returns undefined if there is no record. A link in place of a file or directory does not
- * count as a difference unless it dangles, because hooks create such links to the machine's own settings and data.
+ * count as a difference unless it dangles, because hooks create such links to the machine's own settings and data. With `names`, only
+ * these entries of the destination are counted, with everything in them.
  */
-export async function differencesAt(dest: string, records: DeliveredRecords, depth: Depth = 'stamps'): Promise<Differences | undefined> {
+export async function differencesAt(
+  dest: string,
+  records: DeliveredRecords,
+  depth: Depth = 'stamps',
+  names?: readonly string[],
+): Promise<Differences | undefined> {
   const record = await records.open(dest)
-  return record && compare(dest, record, depth).finally(() => record.close())
+  return record && compare(dest, record, depth, names && new Set(names)).finally(() => record.close())
 }
 
-async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<Differences | undefined> {
+async function compare(
+  dest: string,
+  record: OpenRecord,
+  depth: Depth,
+  names: ReadonlySet<string> | undefined,
+): Promise<Differences | undefined> {
   const counts = { total: 0, missing: 0, changed: [] as string[], unrunnable: new Map<string, number>() }
   const links = new Set<string>()
   const isBehindLink = (path: string): boolean => path !== '.' && (links.has(path) || isBehindLink(dirname(path)))
@@ -68,7 +79,7 @@ async function compare(dest: string, record: OpenRecord, depth: Depth): Promise<
     })
   const count = (part: Delivered): Promise<void> =>
     forEachOf(part.entries, LOOKS_AT_ONCE, async ([path, entries]) => {
-      if (isDirectory(entries) || isBehindLink(dirname(path))) return
+      if (isDirectory(entries) || isBehindLink(dirname(path)) || names?.has(path.split('/', 1)[0]!) === false) return
       counts.total++
       const isProgram = entries.every(({ kind, givenMode = 0 }) => kind === 'file' && (givenMode & OWNER_EXECUTES) !== 0)
       if (depth === 'names' && !isProgram) return void (counts.missing += Number((await isLink(path)) === undefined))

@@ -99,3 +99,11 @@ test('links and directories that are there already get the times of their source
   await deliver(source, { placing: { times: true } })
   for (const name of ['link', 'theirs']) assert.equal(fs.lstatSync(join(site, name)).mtimeMs, 1e12, name)
 })
+
+test('a comparison for some names does not count the missing files of other names', async (context) => {
+  const { site, host, deliver } = makeSite(context)
+  await deliver({ ours: 'v1', theirs: 'v1' })
+  fs.rmSync(join(site, 'theirs'))
+  assert.equal((await differencesAt(site, host.records, 'names', ['ours']))?.missing, 0)
+  assert.equal((await differencesAt(site, host.records, 'names', ['ours', 'theirs']))?.missing, 1)
+})

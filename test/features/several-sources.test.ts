@@ -167,6 +167,24 @@ test('several sources', async (t) => {
     assert.equal(fs.readFileSync(member.received('linked/real.conf'), 'utf8'), 'conf')
   })
 
+  await t.test('a standing order replaces an older one in the same directory only if it has all of its names', async () => {
+    const stand = async (...names: string[]): Promise<string> => {
+      const sources = names.map((name) => path.join(open, name))
+      for (const source of sources) write(source, 'text')
+      const id = `standing-${names.length}-${names[1]![0]}`
+      const { code, stdout, stderr } = await ways['agent']!.send(...sources, '--dest', 'standing/', '--standing', '--id', id)
+      assert.equal(code, 0, stdout + stderr)
+      return id
+    }
+    const stands = async (id: string): Promise<boolean> => (await sender.delivery(id)).state !== 'cancelled'
+    const older = await stand('a', 'b c?')
+    const other = await stand('a', 'd')
+    assert.ok(await stands(older))
+    await stand('a', 'b c?', 'e')
+    await until('the older order has ended', async () => !(await stands(older)))
+    assert.ok(await stands(other))
+  })
+
   await t.test('a watch follows a link among them, and members keep a source that goes missing', async (inner) => {
     const watch = sender.startCli('send', conf, jar, '--to', 'member', '--dest', 'watched/', '--watch', '--pause', '100ms')
     inner.after(() => watch.kill('SIGKILL'))

@@ -4,6 +4,7 @@
  */
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
+import { EVERY_ENTRY, patternOf } from '../../core/delivery/source-names.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { Selection } from '../../outputs/selection.ts'
@@ -72,13 +73,13 @@ async function rulesNaming(paths: readonly string[], flags: Flags): Promise<stri
   const parents = new Map<string, string[]>()
   for (const parent of new Set(paths.map((path) => dirname(path)))) parents.set(parent, await rulesFor(parent))
   const byName = new Map<string, string>()
-  const [own, named, leftOut] = [[], ['/*'], []] as [string[], string[], string[]]
+  const [own, named, leftOut] = [[], [EVERY_ENTRY], []] as [string[], string[], string[]]
   for (const path of paths) {
     const [name, outer] = [basename(path), parents.get(dirname(path))!]
     if (byName.has(name)) throw await failure('usage', { reason: `${byName.get(name)} and ${path} would both be written to ${name}.` })
     if (/^$|[\r\n]/.test(name)) throw await failure('usage', { reason: `${path} cannot be one of several sources. Send it by itself.` })
     byName.set(name, path)
-    const pattern = `/${name.replaceAll(/[\\*[\] ]/g, '\\$&').replaceAll('?', '[?]')}`
+    const pattern = patternOf(name)
     const isDirectory = (await stat(nativePath(path)).catch(rethrow('read-path', path))).isDirectory()
     if (new Selection([...outer, ...given]).excludes(name, isDirectory)) leftOut.push(name)
     else named.push(`!${pattern}`)

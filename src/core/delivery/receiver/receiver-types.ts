@@ -5,10 +5,11 @@
 import type { Priority } from '../../lib/priority.ts'
 import type { Random } from '../../lib/random.ts'
 import type { MemberReceipt } from '../receipt.ts'
+import type { NamingTerms } from '../source-names.ts'
 import type { Inbound, ReceiverEntry, ReceiverLedger } from './receiver-ledger.ts'
 
 /** The terms of an order that the protocol depends on. */
-export interface OrderTerms {
+export interface OrderTerms extends NamingTerms {
   readonly name: string
   readonly dest: string
   /** The destination as the check has resolved it. */
@@ -21,7 +22,7 @@ export interface OrderTerms {
   /** The standing order has served its first members. */
   readonly isThrough?: true
   readonly priority?: Priority
-  readonly placing?: { readonly dryRun?: true }
+  readonly placing?: NamingTerms['placing'] & { readonly dryRun?: true }
   readonly steps?: {
     readonly isRelease?: true
     readonly isBatched?: true

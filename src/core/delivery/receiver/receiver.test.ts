@@ -103,11 +103,12 @@ class Script {
       const { run, step } = output
       const contentId = this.#recordOf(run).name
       const receipt = { at: 0, contentId, status: step.name === 'finish' && step.failure !== undefined ? 'failed' : 'done' } as const
-      this.#reply(step.name, { type: 'step-done', run, step: step.name, result: { path: '/f', contentId, isWritten: true, receipt } })
+      const { path = '/f' } = this.#recordOf(run)
+      this.#reply(step.name, { type: 'step-done', run, step: step.name, result: { path, contentId, isWritten: true, receipt } })
     }
   }
 
-  #recordOf(run: number): { id: string; name: string } {
+  #recordOf(run: number): OrderTerms & { id: string } {
     return this.of('begin').find((begin) => begin.run === run)!.record
   }
 
@@ -383,4 +384,52 @@ test('a member whose coordinator does not answer switches alone, but not in a wi
     script.give({ type: 'answered', call: script.of('call').at(-1)!.call, failure: { code: 'member-unreachable', params: {} } })
     assert.deepEqual(script.ends, window === undefined ? ['d done'] : [])
   }
+})
+
+/** The terms of several sources that go into `/f`. */
+function several(...names: string[]): OrderTerms {
+  const spare = ['*.log', '/*', ...names.map((name) => `!/${name}`)]
+  return { ...TERMS, name: names.join(), attributes: { hasSeveralSources: true }, placing: { spare } }
+}
+
+test('an order that arrives after a newer one loses only the names that the newer one has, if either has several sources', () => {
+  const alone = { name: 'e', dest: '/f/e', path: '/f/e' }
+  const rows: [newer: OrderTerms, older: OrderTerms, end: string, spared?: string[]][] = [
+    [several('a', 'b'), several('c', 'd'), 'done', ['a', 'b']],
+    [several('a', 'b'), several('b', 'c'), 'done', ['a', 'b']],
+    [several('a', 'b'), alone, 'done', []],
+    [several('a', 'b'), TERMS, 'done', ['a', 'b']],
+    [several('a', 'b'), several('a', 'b'), 'done'],
+    [several('a', 'b', 'c'), several('a', 'b'), 'delivery-superseded'],
+    [several('a', 'e'), alone, 'delivery-superseded'],
+    [TERMS, several('a', 'b'), 'delivery-superseded'],
+  ]
+  for (const [newer, older, end, spared] of rows) {
+    const before = new Script()
+    before.order(2, newer)
+    const script = new Script(undefined, before)
+    script.order(1, older)
+    const placed = script.of('step').flatMap(({ step }) => (step.name === 'place' ? [step.spared] : []))
+    assert.deepEqual([script.ends, placed[0]], [[`d1 ${end}`], spared], `${older.name} after ${newer.name}`)
+  }
+})
+
+test('a standing order of several sources is audited until newer orders have written all of its names', () => {
+  const script = new Script()
+  script.order(1, { ...several('a', 'b'), isStanding: true })
+  script.order(2, several('b', 'c'))
+  assert.equal(new Script(undefined, script).of('audit').length, 1)
+  script.order(3, several('a', 'd'))
+  assert.equal(new Script(undefined, script).of('audit').length, 0)
+})
+
+test('a rollout of several sources ends an older one only if it has all of its names', () => {
+  const script = new Script('fetch')
+  const rollout = (...names: string[]): OrderTerms => ({ ...several(...names), steps: { isBatched: true } })
+  script.order(2, rollout('a', 'b'))
+  script.order(3, rollout('b', 'c'))
+  script.order(1, rollout('d', 'e'))
+  assert.deepEqual([script.ends, script.reply], [[], { state: 'running' }])
+  script.order(4, rollout('a', 'b', 'd'))
+  assert.deepEqual(script.ends, ['d2 delivery-superseded'])
 })

@@ -10,6 +10,7 @@ import { limitFor } from '../../lib/priority.ts'
 import { assert } from '../../lib/assert.ts'
 import { rankOf } from '../order.ts'
 import { isLoss, wasTooLate } from '../receipt.ts'
+import { placesOf } from '../source-names.ts'
 import { ReceiptReports } from './receipt-reports.ts'
 import { cancelled, ReceiverContext, superseded } from './receiver-context.ts'
 import { coordinatorOf, givenOrderOf } from './receiver-ledger.ts'
@@ -154,8 +155,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   #isOwed(record: Inbound<Terms, Receipt>): boolean {
     const { isStanding, receipt, path } = record
     if (isStanding !== true || receipt?.status !== 'done' || path === undefined) return false
-    const newer = this.#context.writeOrder.newerAt(path, givenOrderOf(record))
-    return newer === undefined || (newer.path === path && newer.contentId === receipt.contentId)
+    return this.#context.writeOrder.newerAtAll(placesOf(record, path), givenOrderOf(record), receipt.contentId)?.isSame !== false
   }
 
   #audited(id: string, loss: Receipt | undefined): void {

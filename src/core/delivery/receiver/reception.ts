@@ -8,6 +8,7 @@
  * A run goes back to `asking (window)` if its window closes before it has begun to switch.
  */
 import { assert } from '../../lib/assert.ts'
+import { placesOf } from '../source-names.ts'
 import { Confirmation } from './confirmation.ts'
 import type { Question, Topic } from './confirmation.ts'
 import { superseded } from './receiver-context.ts'
@@ -159,7 +160,8 @@ export class Reception<Terms extends OrderTerms, Receipt> {
 
   /** Limits the time that is left to this run, if a newer order has written to its destination. */
   checkSuperseded(): void {
-    const by = this.#expectedPath === undefined ? undefined : this.#context.writeOrder.newerAt(this.#expectedPath, this.#order)
+    if (this.#expectedPath === undefined) return
+    const by = this.#context.writeOrder.newerAtAll(placesOf(this.record, this.#expectedPath), this.#order)?.by
     if (by !== undefined) this.#superseded ??= { at: this.#context.now + SUPERSEDED_PATIENCE_MS, by }
   }
 
@@ -257,9 +259,10 @@ export class Reception<Terms extends OrderTerms, Receipt> {
   #commit(target: Target, isBeforeDue: boolean): void {
     const { writeOrder } = this.#context
     const { path, contentId } = target
-    const newer = contentId === undefined ? undefined : writeOrder.newerAt(path, this.#order)
+    const places = placesOf(this.record, path)
+    const newer = contentId === undefined ? undefined : writeOrder.newerAtAll(places, this.#order, contentId)
     const { id, steps, isPlacing = false, isRetry = false, isRepair = false } = this.record
-    if (newer !== undefined && (newer.path !== path || newer.contentId !== contentId)) return this.#finish(this.#supersededBy(newer))
+    if (newer?.isSame === false) return this.#finish(this.#supersededBy(newer.by))
     if (newer !== undefined && !isRetry && !isRepair) return this.#finish()
     if (this.#opensAt !== undefined) {
       writeOrder.leave(this.run)
@@ -272,16 +275,25 @@ export class Reception<Terms extends OrderTerms, Receipt> {
     this.#phase = { name: 'committing' }
     this.#context.record(id, { t: 'inbound-placing', id }, (failure) => {
       if (failure !== undefined) this.#finish(failure)
-      else this.#enter({ name: 'place', target }, { name: 'place', spared: writeOrder.newerInside(path, this.#order) })
+      else this.#enter({ name: 'place', target }, { name: 'place', spared: this.#sparedAt(target) })
     })
+  }
+
+  /** The paths inside that newer orders have written. A source is not spared if the newer order had the same content. */
+  #sparedAt({ path, contentId }: Target): string[] {
+    const { writeOrder } = this.#context
+    const isSame = (place: string): boolean => writeOrder.newerAtAll([place], this.#order, contentId)?.isSame === true
+    const same = new Set(placesOf(this.record, path).filter(isSame))
+    return writeOrder.newerInside(path, this.#order).filter((inside) => !same.has(`${path}/${inside}`))
   }
 
   #placed({ path, contentId }: Target, isWritten: boolean): void {
     const { id, steps } = this.record
     if (!isWritten || contentId === undefined) return this.#finish()
     // The record of a newer order with the same content stays, or orders between the two could write again.
-    if (this.#context.writeOrder.newerAt(path, this.#order) === undefined)
-      this.#context.record(id, { t: 'written', written: { ...this.#order, path, contentId } })
+    for (const place of placesOf(this.record, path))
+      if (this.#context.writeOrder.newerAt(place, this.#order) === undefined)
+        this.#context.record(id, { t: 'written', written: { ...this.#order, path: place, contentId } })
     if (steps?.hook === undefined || steps.isRelease === true) this.#finish()
     else this.#step({ name: 'hook' })
   }

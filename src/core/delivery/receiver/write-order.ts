@@ -2,6 +2,7 @@
  * Orders the writes of deliveries on this node. Orders for one destination write one after the other, and the one that was given last wins,
  * however long each takes and whenever it arrives. Nested destinations count as one. A newer order for a directory wins over an older one
  * for a path inside it. An older order for the directory is written, but spares the paths that newer orders wrote inside.
+ * An order of several sources counts as one write for each of them.
  *
  * Orders are compared by their ranks, so all members decide alike. Orders of older agents have no such rank. Within one sender they are
  * compared by its numbers, and otherwise by their ages, which each member can only estimate. An order without an age counts as given when
@@ -61,6 +62,17 @@ export class WriteOrder {
       if (this.isNewer(written, order) && (last === undefined || this.isNewer(written, last))) last = written
     }
     return last
+  }
+
+  /**
+   * Finds a newer write if each of an order's places has one. `isSame` says that they all have brought the order's own content to these
+   * very places.
+   */
+  newerAtAll(places: readonly string[], order: GivenOrder, contentId?: string): { by: WrittenRecord; isSame: boolean } | undefined {
+    const newer = places.map((place) => this.newerAt(place, order))
+    if (!newer.every((written) => written !== undefined)) return undefined
+    const other = newer.find((written, index) => written.path !== places[index] || written.contentId !== contentId)
+    return { by: other ?? newer[0]!, isSame: other === undefined }
   }
 
   /** Paths below the given one, relative to it, that newer orders have written. */

@@ -3,6 +3,7 @@ import { rankOf } from '../../../../core/delivery/order.ts'
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isAbsent, isHelpedByTicket } from '../../../../core/delivery/receipt.ts'
+import { covers } from '../../../../core/delivery/source-names.ts'
 import { formatAddress, isLoopback } from '../../../base/addresses.ts'
 import { onAbort } from '../../../base/waiting.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
@@ -105,19 +106,23 @@ export class ClusterDeliveries {
   }
 
   /**
-   * The older standing orders that bring something to the same place on the same members, or only images that this order brings too.
+   * The older standing orders for the same members that write only to this order's places, or bring only images that it brings too.
    * A newer order may have been recorded first, if its source was quicker to open.
    */
   async standingLike(order: OrderRecord): Promise<string[]> {
     // If no replica answers, no standing orders are found. The new order itself then reports that it has no copy.
     const running = await this.#lookup.orders({ isRunningOnly: true }).catch(() => [])
     const images = order.steps?.images?.map((image) => image.name)
+    const placed = { ...order, path: wantedPath(order) }
+    // Agents before 0.6.0 name several sources in the same way, but do not mark the order.
+    const isCovered = (one: ShownOrder): boolean =>
+      [one.attributes, order.attributes].some((attributes) => covers(placed, { ...one, attributes, path: wantedPath(one) }))
     const isSame = (one: ShownOrder): boolean =>
       one.selector === order.selector &&
       one.steps?.program?.processor === order.steps?.program?.processor &&
       (images || one.steps?.images
         ? one.steps?.images?.every(({ name }) => images?.includes(name)) === true
-        : order.steps?.program !== undefined || wantedPath(one) === wantedPath(order))
+        : order.steps?.program !== undefined || isCovered(one))
     const isNewer = (one: ShownOrder): boolean => (rankOf(one)?.rank ?? 0) > (rankOf(order)?.rank ?? Infinity)
     return running.filter((one) => one.id !== order.id && one.standing !== undefined && isSame(one) && !isNewer(one)).map((one) => one.id)
   }

@@ -1,5 +1,6 @@
 /** Checks after a start that a member still has the files of a standing order. docs/specs/18-releases.md §5. */
 import { join } from 'node:path'
+import { sourceNamesOf } from '../../../../core/delivery/source-names.ts'
 import { DeliveredRecords } from '../../../../outputs/delivered.ts'
 import { differencesAt, type Depth } from '../../../../outputs/differences.ts'
 import type { Differences } from '../../../../outputs/differences.ts'
@@ -15,14 +16,17 @@ import type { ReceivingParts } from './order-kind.ts'
  * The receipt that reports a loss; undefined if nothing is missing. Changed files do not count: the application may own them by now, and a
  * restart of the agent must not overwrite them.
  */
-export async function lossOf(parts: ReceivingParts, { path = '', name, steps, receipt }: InboundRecord): Promise<Receipt | undefined> {
+export async function lossOf(parts: ReceivingParts, record: InboundRecord): Promise<Receipt | undefined> {
+  const { path = '', name, steps, receipt } = record
   // The layers of a sent image are pinned in the store. An agent that was downgraded by hand is to stay so.
   if (steps?.images !== undefined || steps?.program !== undefined) return undefined
   const isRelease = steps?.isRelease === true
   const delivered = receipt?.path ?? path
   const found = await realPath(isRelease ? join(path, CURRENT) : path).catch(() => undefined)
+  // The record of a directory also lists the sources of other orders.
+  const whole = await differencesAt(delivered, deliveredRecords(parts), 'names', sourceNamesOf(record))
   // A release of a single file has its record under the name of that file.
-  const differences = (await differencesOf(parts, delivered)) ?? (await differencesOf(parts, join(delivered, plainName(name))))
+  const differences = whole ?? (await differencesOf(parts, join(delivered, plainName(name))))
   const missing = found === delivered ? (differences?.missing ?? 0) : 0
   if (receipt === undefined || (found !== undefined && missing === 0)) return undefined
   const what = found === undefined ? (isRelease ? 'the release in use is' : 'it is') : `${missing} of its files are`
