@@ -160,6 +160,18 @@ test('several sources', async (t) => {
     }
   })
 
+  await t.test('they go beside releases without --force, unless one of them would need it alone', async () => {
+    const [app, releases] = ['app', 'releases'].map((name) => path.join(open, name)) as [string, string]
+    for (const directory of [app, releases]) write(path.join(directory, 'index'), 'index')
+    for (const way of [ways['agent']!, ways['direct']!]) {
+      assert.equal((await way.send(app, '--dest', 'beside', '--release')).code, 0)
+      const { code, stdout } = await way.send(conf, jar, '--dest', 'beside/', '--delete')
+      assert.equal(code, 0, stdout)
+      assert.match((await way.send(conf, releases, '--dest', 'beside/', '--delete')).stdout, /dest-has-releases/)
+      assert.ok(fs.existsSync(way.at('beside/current/index')) && fs.existsSync(way.at('beside/app.conf')))
+    }
+  })
+
   await t.test("the machine's link in the place of a source is followed, as at the destination of a single one", async () => {
     write(member.received('linked/real.conf'), 'old')
     fs.symlinkSync('real.conf', member.received('linked/app.conf'))

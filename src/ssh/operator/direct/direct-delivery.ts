@@ -1,5 +1,6 @@
 /** The direct way for one host, from its open login to its receipt (docs/specs/23-ssh.md §8). */
 import { posix } from 'node:path'
+import { sourceNamesOf } from '../../../core/delivery/source-names.ts'
 import { isPolycastError, serialiseError } from '../../../agent/base/errors.ts'
 import { wordedFailure } from '../../../agent/base/output-failure.ts'
 import type { Clock } from '../../../agent/base/time/clock.ts'
@@ -122,7 +123,11 @@ export class DirectDelivery {
 
   async #plan(): Promise<DirectPlan> {
     const { source, hook, check, isCleaning, isDryRun } = this.#order
-    const destination = await surveyDestination(this.#shell, { ...this.#order, placing: source.placing })
+    const destination = await surveyDestination(this.#shell, {
+      ...this.#order,
+      placing: source.placing,
+      sourceNames: sourceNamesOf(source),
+    })
     this.#path = destination.path
     const lacking = (hook ?? check) && HOOK_TOOLS.find((tool) => !this.#shell.tools.has(tool))
     if (lacking !== undefined) throw new NeedsAgent(`it has no ${lacking}`)

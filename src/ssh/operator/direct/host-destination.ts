@@ -20,6 +20,8 @@ import { NeedsAgent } from './needs-agent.ts'
 import { denied } from './shell-errors.ts'
 
 export interface DestinationWish extends WantedPlace {
+  /** Set for several sources. */
+  readonly sourceNames?: readonly string[] | undefined
   readonly placing: Placing
   readonly createDirectories: boolean
   readonly isForced: boolean
@@ -114,14 +116,17 @@ export async function surveyDestination(shell: HostShell, wish: DestinationWish)
 /** Returns the directory that has to be made, if there is one. */
 function checkWay(
   { given, path, way }: Pick<HostDestination, 'path' | 'way'> & { readonly given: string },
-  { createDirectories, isForced }: DestinationWish,
+  { createDirectories, isForced, sourceNames }: DestinationWish,
 ): string | undefined {
   const parent = posix.dirname(path)
   const links = [...way].filter(([one, { kind }]) => kind === 'symlink' && one !== `${path}/${CURRENT}`)
   if (path === '/') throw new NeedsAgent('the destination is the root')
   if (links.some(([link]) => link.includes(`/${RELEASES}/`)) || (posix.basename(path) === RELEASES && way.has(`${parent}/${HISTORY}`)))
     throw new NeedsAgent('the destination may belong to a release')
-  if (!isForced && way.has(`${path}/${HISTORY}`) && way.has(`${path}/${CURRENT}`)) throw fail('dest-has-releases', { path })
+  if (!isForced && way.has(`${path}/${HISTORY}`) && way.has(`${path}/${CURRENT}`)) {
+    if (sourceNames === undefined) throw fail('dest-has-releases', { path })
+    if (sourceNames.some((name) => name === RELEASES || name === CURRENT)) throw new NeedsAgent('a source may belong to a release')
+  }
   if (way.get(parent)?.kind === 'directory') return undefined
   const missing = { path: posix.dirname(given) }
   if ([...way].some(([one, { kind }]) => (kind === 'file' || kind === 'other') && posix.basename(one) !== HISTORY))

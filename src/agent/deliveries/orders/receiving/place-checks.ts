@@ -1,6 +1,7 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
 import { basename, dirname, join, relative } from 'node:path'
 import { isOwn } from '../../../../core/delivery/lead.ts'
+import { placesOf } from '../../../../core/delivery/source-names.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, isWithin, namesIn } from '../../../../outputs/disk/directory.ts'
 import { lookAt, type Look } from '../../../../outputs/disk/look.ts'
@@ -30,7 +31,10 @@ export async function checkPlace(
   isTree: boolean | undefined,
 ): Promise<void> {
   if (isRelease !== true) {
-    if (isForced !== true) await checkNoReleases(parts, place.path, placing ?? {}, attributes?.hasSeveralSources === true)
+    // Beside releases, each of several sources is judged as if it were sent alone.
+    const places = (await holdsReleases(place.path)) ? placesOf({ attributes, placing }, place.path) : [place.path]
+    for (const path of isForced === true ? [] : places)
+      await checkNoReleases(parts, path, placing ?? {}, attributes?.hasSeveralSources === true && path === place.path)
     await checkSourceStays(parts, id, place.path, placing)
     await checkCanBeWritten(place.path, isTree, placing)
   }
