@@ -107,3 +107,16 @@ test('a comparison for some names does not count the missing files of other name
   assert.equal((await differencesAt(site, host.records, 'names', ['ours']))?.missing, 0)
   assert.equal((await differencesAt(site, host.records, 'names', ['ours', 'theirs']))?.missing, 1)
 })
+
+test('in a root, several sources remove no entry that they only name, make no link, and make nothing outside', async (context) => {
+  const { site, deliver } = makeSite(context)
+  fs.mkdirSync(join(site, 'own'), { recursive: true })
+  fs.utimesSync(join(site, '..'), 1, 1)
+  const attributes = { mode: 0o700, modifiedAtMs: 0, hasSeveralSources: true } as const
+  const placing = { delete: true, spare: ['/*', '!/a', '!/own'] }
+  const options = { roots: [site], attributes, placing, writer: { name: 'w', id: '0'.repeat(16) } }
+  await deliver({ a: 'v1' }, options)
+  await assert.rejects(deliver({ a: { target: 'own' } }, options), /dest-not-writable/)
+  await assert.rejects(deliver({ a: 'v2' }, { ...options, placing: { delete: true } }), /dest-outside-root/)
+  assert.deepEqual([fs.readdirSync(site), fs.statSync(join(site, '..')).mtimeMs], [['a', 'own'], 1000])
+})

@@ -1,6 +1,7 @@
 /** Opens a destination, and gathers the facts that a plan is made from. */
-import { basename, dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { Tree } from '../core/content/tree.ts'
+import { sourceNamesOf } from '../core/delivery/source-names.ts'
 import { isWireError } from '../core/wire/wire-error.ts'
 import { Directories, Roots, type Directory } from './disk/directory.ts'
 import { lookAt } from './disk/look.ts'
@@ -16,6 +17,7 @@ import { divideByChange, NONE_UNCHANGED } from './phases/unchanged.ts'
 import { readOld } from './phases/whole-directory.ts'
 import type { OutputRequest, Placing } from './placing.ts'
 import { ReadOnly } from './read-only.ts'
+import { isRoot, sparedInRoot } from './root-output.ts'
 import { deliveredButSpared, spareEntries } from './spared.ts'
 
 /** How a content is to be written out. */
@@ -37,7 +39,7 @@ export async function withJob<T>(
   host: OutputHost,
   work: (job: Job) => Promise<T>,
 ): Promise<T> {
-  const { placing: ordered = {}, spared = [], attributes } = options
+  const { placing: ordered = {}, spared: newer = [], attributes } = options
   const path = shownPath(place, '')
   const warnings: string[] = []
   const mayReplace = options.overwrite === true
@@ -48,9 +50,10 @@ export async function withJob<T>(
       `${path} is updated file by file, as with --delete, because a container or a mount would be left with the old, empty directory`,
     )
   // Replacing the directory whole would lose the spared paths.
-  const placing = ordered.replace === true && spared.length + warnings.length > 0 ? inPlace(ordered) : ordered
+  const placing = ordered.replace === true && newer.length + warnings.length > 0 ? inPlace(ordered) : ordered
   const rights = await orderedRights(placing, options.umask ?? 0, path)
   const entries = new Entries(source.totalBytes, tree, attributes)
+  const spared = isRoot(place) ? [...newer, ...(await sparedInRoot(place, entries, placing))] : newer
   spareEntries(entries, spared)
   const { similar = [] } = options
   const mounts = await Mounts.read()
@@ -78,7 +81,7 @@ export async function withJob<T>(
       ...(await (isWhole ? readOld(known, record) : divideByChange(known, record))),
     }
     const before = deliveredButSpared(found.before, spared)
-    const job = { ...known, ...found, before, readOnly: new ReadOnly(place.name, before, entries) }
+    const job = { ...known, ...found, before, readOnly: new ReadOnly(place.name, before, entries, isRoot(place)) }
     return await work(job).finally(() => (job.old ?? job.unchanged).looks.free())
   } finally {
     await record?.close()
@@ -94,7 +97,7 @@ export function inPlace(placing: Placing = {}): Placing {
 export async function atDestination<T>(path: string, request: OutputRequest, work: (place: Destination) => Promise<T>): Promise<T> {
   const given = request.roots && (await Roots.find(request.roots))
   const isRelease = request.isRelease === true
-  const { parent, name } = await findDestination(path, given, isRelease)
+  const { parent, name } = await findDestination(path, given, isRelease, !isRelease && sourceNamesOf(request) !== undefined)
   const roots = given ?? Roots.only(parent.real)
   const directories = new Directories(parent, roots)
   try {
@@ -110,10 +113,11 @@ export async function findDestination(
   path: string,
   roots: Roots | undefined,
   isRelease: boolean,
+  mayBeRoot: boolean = false,
 ): Promise<{ parent: Directory; name: string }> {
   const parent = await openTrusted(dirname(path))
   try {
-    roots?.check(parent.real, path)
+    roots?.check(mayBeRoot ? join(parent.real, basename(path)) : parent.real, path)
     if (isRelease && parent.real !== dirname(path)) throw notWritable(path, 'a link has taken the place of a directory on the way')
     if (roots === undefined || isRelease) return { parent, name: basename(path) }
     const end = await followLinks(parent, basename(path), roots)

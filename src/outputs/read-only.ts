@@ -15,10 +15,12 @@ export class ReadOnly {
   readonly #name: string
   readonly #before: Delivered | undefined
   readonly #entries: Entries
+  readonly #isRoot: boolean
   readonly #modes: Map<string, number> = new Map()
 
-  /** `name` is the destination's name in its parent. */
-  constructor(name: string, before: Delivered | undefined, entries: Entries) {
+  /** `name` is the destination's name in its parent. A destination that is a root is never made writable. */
+  constructor(name: string, before: Delivered | undefined, entries: Entries, isRoot: boolean = false) {
+    this.#isRoot = isRoot
     this.#name = name
     this.#before = before
     this.#entries = entries
@@ -27,7 +29,7 @@ export class ReadOnly {
   /** Whether `open` applies to a directory of this user. `home` is relative to the destination's parent. */
   mayOpen(home: string): boolean {
     const path = home === this.#name ? '' : home.slice(this.#name.length + 1)
-    if (home === '' || home.startsWith('/')) return false
+    if (home === '' || home.startsWith('/') || (path === '' && this.#isRoot)) return false
     if (this.#before?.entries.get(path)?.some(({ kind }) => kind === 'directory') === true) return true
     const index = this.#entries.find(path)
     return index !== undefined && this.#entries.kindAt(index) === 'directory' && (this.#entries.modeAt(index) & MAY_WRITE) === 0

@@ -4,6 +4,8 @@
  */
 import ignore from 'ignore'
 
+export { EVERY_ENTRY, patternOf } from '../core/delivery/source-names.ts'
+
 export class Selection {
   readonly #matcher: ignore.Ignore | undefined
 

@@ -34,7 +34,7 @@ test('three seeds and three members', async (t) => {
 
   await t.test('several sources reach members from any directories, and a checked file shows the output of its hook', async () => {
     const files = [await site.cluster.file('one/a.txt', Buffer.from('a')), await site.cluster.file('two/b.txt', Buffer.from('b'))]
-    assert.match((await s1.cli('send', ...files, '--to', 'w1')).stderr, /Several sources need --dest/)
+    assert.match((await s1.cli('send', ...files, '--to', 'w1', '--release')).stderr, /several sources needs --dest/)
     const sent = await s1.cli('send', ...files, '--to', 'w1', '--dest', 'several/')
     assert.match(sent.stdout, /^1 of 1 member has a.txt and 1 more/m, sent.stderr)
     assert.equal(await readFile(w1.received('several/b.txt'), 'utf8'), 'b')

@@ -172,6 +172,20 @@ test('several sources', async (t) => {
     }
   })
 
+  await t.test('they may go into a root, which keeps its mode, its owner and its other entries', async () => {
+    const [root, site] = [member.received(''), path.join(open, 'site')]
+    write(path.join(site, 'index'), 'index')
+    for (const file of ['own', 'site/own']) write(path.join(root, file), 'own')
+    fs.chmodSync(root, 0o751)
+    const before = linesOf(root, false)[0]
+    for (const flags of [['--dry-run'], [], ['--upload'], ['--dest', `${root}/`, '--delete', '--mode', '0600', '--times']]) {
+      const { code, stdout, stderr } = await ways['agent']!.send(conf, site, ...flags)
+      assert.equal(code, 0, stdout + stderr)
+    }
+    assert.equal(linesOf(root, false)[0], before)
+    assert.deepEqual([modeOf('app.conf'), modeOf('own'), fs.readdirSync(member.received('site'))], [0o600, 0o644, ['index']])
+  })
+
   await t.test("the machine's link in the place of a source is followed, as at the destination of a single one", async () => {
     write(member.received('linked/real.conf'), 'old')
     fs.symlinkSync('real.conf', member.received('linked/app.conf'))

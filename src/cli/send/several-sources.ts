@@ -4,10 +4,9 @@
  */
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
-import { EVERY_ENTRY, patternOf } from '../../core/delivery/source-names.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { nativePath } from '../../outputs/native-path.ts'
-import { Selection } from '../../outputs/selection.ts'
+import { EVERY_ENTRY, patternOf, Selection } from '../../outputs/selection.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { rulesOf } from '../arguments/rule-flags.ts'
 import { failure } from '../client/failure.ts'
@@ -32,8 +31,8 @@ export async function asOneSource<Given extends Flags>(
   const missing = sources.find((_, index) => matches[index]!.length === 0)
   if (missing !== undefined) throw await failure('path-not-found', { path: await absolutePath(missing, 'send') })
   const rules = await rulesNaming(paths, flags)
-  if (!flags.dest && flags.ssh === undefined)
-    throw await failure('usage', { reason: 'Several sources need --dest, the directory that they go into.' })
+  if (!flags.dest && flags.ssh === undefined && flags.release === true)
+    throw await failure('usage', { reason: 'A release of several sources needs --dest, the directory that holds the releases.' })
   if (flags.replace === true)
     throw await failure('usage', { reason: 'With several sources, --replace would remove all other entries of --dest. Use --delete.' })
   if (sources.length > 1 && flags.release !== true && flags.dest?.endsWith('/') === false)

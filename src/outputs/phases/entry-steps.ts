@@ -47,6 +47,7 @@ import { compareWithRecord } from '../local-changes.ts'
 import { STICKY, unlinkingIn } from '../disk/permissions.ts'
 import { isToBeReplaced, linkIn, trustedRealPath } from '../disk/planted.ts'
 import { checkNoReleaseLink } from '../release-links.ts'
+import { isRoot } from '../root-output.ts'
 import { isExcluded, isSpared } from '../spared.ts'
 import { findOneName, foldedPath } from '../spelling.ts'
 
@@ -264,7 +265,8 @@ async function behindLink(job: Job, planned: PlannedEntry, directory: Directory,
   // One of several sources is treated as if it were sent alone, with the link as its destination.
   const isWhole = isWholeSource(job, entry.path)
   if (link === undefined || (!isWhole && (await isToBeReplaced(path, link)))) return undefined
-  const end = await followLinks(directory, name, job.roots, entry.kind === 'directory').catch(async (error: unknown) => {
+  const mayBeRoot = entry.kind === 'directory' && !(isWhole && isRoot(job))
+  const end = await followLinks(directory, name, job.roots, mayBeRoot).catch(async (error: unknown) => {
     // A link that loops within the destination cannot lead out of it, so it is simply replaced.
     const isInside = isWithin(shownPath(job, ''), resolve(directory.real, link.target))
     if (errnoName(error) !== 'ELOOP' || !isInside) throw error

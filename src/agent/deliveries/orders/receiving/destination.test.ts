@@ -201,3 +201,17 @@ test('no destination lies behind a link in a release', async (t) => {
   await assert.rejects(stat(join(root, 'in/new')), { code: 'ENOENT' })
   assert.equal(await to('app/current/notes'), join(root, 'app/releases/r1/notes'))
 })
+
+test('a root is the destination only of several sources whose rules exclude its other entries', async (t) => {
+  const { root } = await place(t)
+  const placing = { spare: ['/*', '!/a', '!/in'], delete: true }
+  const attributes = { hasSeveralSources: true } as const
+  const request = { dest: '.', name: 'a', createDirectories: false, isTree: true, attributes, placing }
+  assert.equal(await resolveDestination([root], request), root)
+  assert.equal((await resolveWithin([root], request, [root])).path, root)
+  await assert.rejects(resolveWithin([root], request, ['in']), failsWith('dest-outside-root'))
+  await assert.rejects(resolveDestination([root, join(root, 'in')], request), failsWith('dest-is-root'))
+  const others = [{ attributes: {} }, { placing: { delete: true } }, { placing: { ...placing, replace: true } }]
+  for (const other of [...others, { steps: { isRelease: true } } as const])
+    await assert.rejects(resolveDestination([root], { ...request, ...other }), failsWith('dest-is-root'))
+})

@@ -1,5 +1,6 @@
 /**
- * Resolves the destination of a delivery on this node. It must lie below one of the configured roots.
+ * Resolves the destination of a delivery on this node. It must lie below one of the configured roots. Several sources may also go
+ * into a root itself, since each of them then lies below it.
  *
  * The path comes from another node and is not trusted. It must have no `..`, no NUL and no control characters, and no symbolic link in it
  * may lead out of the roots or lie in a release. The resolved path contains no links. The output opens its directory, checks where that
@@ -7,6 +8,7 @@
  */
 import { stat } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
+import { sourceNamesOf, type NamingTerms } from '../../../../core/delivery/source-names.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
@@ -26,7 +28,7 @@ import { wordedFailure } from '../../../base/output-failure.ts'
 import { checkedPath, closedParentText, wantedPath, type WantedPlace } from './wanted-path.ts'
 
 /** The destination that a delivery asks for. */
-export interface DestinationRequest {
+export interface DestinationRequest extends NamingTerms {
   /**
    * Relative to the first root, or absolute and below one of the roots. If it is empty or ends with `/`, the content's name is appended.
    */
@@ -54,11 +56,14 @@ export async function resolveDestination(roots: readonly string[], request: Dest
   // If `/` is one of the roots, the other roots restrict nothing.
   for (const root of roots.includes(sep) ? [sep] : roots) {
     const path = resolve(roots[0]!, wanted)
-    if (path === resolve(root)) throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
-    if (!isBelow(resolve(root), path)) continue
+    const isRoot = path === resolve(root)
+    if (isRoot && !fitsRoot(roots, path, request))
+      throw fail(request.isTree === true ? 'dest-is-root' : 'dest-exists-as-directory', { path })
+    if (!isRoot && !isBelow(resolve(root), path)) continue
     const realRoot = await realPath(root).catch((error: unknown) => {
       throw fromErrno(error, { doing: 'write-dest', path: join(root, 'x') })
     })
+    if (isRoot) return realRoot
     await checkNoReleaseLink(realRoot, relative(root, path)).catch((error: unknown) => {
       throw wordedFailure(error, path)
     })
@@ -67,6 +72,12 @@ export async function resolveDestination(roots: readonly string[], request: Dest
     return followed(join(directory, basename(path)), roots)
   }
   throw fail('dest-outside-root', outside)
+}
+
+/** Whether an order has several sources, none of which is another root. An output cannot write to `/` itself. */
+function fitsRoot(roots: readonly string[], root: string, request: NamingTerms): boolean {
+  const all = new Set(roots.map((one) => resolve(one)))
+  return root !== sep && sourceNamesOf(request)?.every((name) => !all.has(join(root, name))) === true
 }
 
 /**
