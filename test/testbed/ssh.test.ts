@@ -39,7 +39,7 @@ test(
     const chatty = String.raw`printf '#!/bin/sh\nprintf Welcome; echo motd >&2; exec sh "$@"\n' >/opt/login; chmod +x /opt/login
     sed -i '/^deploy/s,/bin/sh,/opt/login,' /etc/passwd`
     const services = `mkdir -p /etc/nginx; cd /usr/local/bin; printf '#!/bin/sh\\necho $POLYCAST_ACTION $(cat version) >>~/ran' >systemctl
-    printf '#!/bin/sh\\n[ $1 = -s ] || grep -q events $3' >nginx; chmod +x systemctl nginx; cd /`
+    printf '#!/bin/sh\\n[ $1 = -s ] || grep -q events \${3:-/etc/nginx/nginx.conf}' >nginx; chmod +x systemctl nginx; cd /`
     const usual = { hasSudo: true, before: services }
     const hosts = await open(
       t,
