@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { chmodSync, chownSync, copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, lchownSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { HISTORY } from '../../outputs/release-links.ts'
@@ -75,3 +75,17 @@ test("in a group's destination, the entries of other logins count, and no comman
   chmodSync(dest, 0o2777)
   assert.deepEqual(await read(), [0, {}, 1], 'a directory that is open to all has no group')
 })
+
+test(
+  "root neither reads nor writes a log through another user's link",
+  { skip: process.getuid!() !== 0 && 'NOT RUN: it needs root' },
+  async (t) => {
+    const { dest, file } = await withOneRelease(t)
+    const link = join(temporaryDirectory(t), 'site')
+    symlinkSync(dest, link)
+    lchownSync(link, 4711, 4711)
+    const before = readFileSync(file, 'utf8')
+    await add(link, 2)
+    assert.deepEqual([readFileSync(file, 'utf8'), (await readReleaseLog(link)).hooks], [before, {}])
+  },
+)

@@ -6,13 +6,14 @@
  */
 import { constants, existsSync } from 'node:fs'
 import { lstat, open, readdir, type FileHandle } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join, resolve } from 'node:path'
 import { errnoOf, explainError, rethrow } from '../../agent/base/errno.ts'
 import { fail } from '../../agent/base/errors.ts'
 import { archivedRelease, type ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import { historyOf } from '../../core/delivery/destination/release-history.ts'
 import { asRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import { closing } from '../../outputs/disk/closing.ts'
+import { isGuarded, openTrusted } from '../../outputs/disk/planted.ts'
 import { sharingGroupOf, showToGroup } from '../../agent/deliveries/releases/sharing-group.ts'
 import { writeAside } from '../../outputs/disk/write-aside.ts'
 import { HISTORY } from '../../outputs/release-links.ts'
@@ -33,7 +34,7 @@ export interface ReleaseLog {
   readonly hooks: Readonly<Record<string, string>>
 }
 
-export interface FoundLog extends ReleaseLog {
+interface FoundLog extends ReleaseLog {
   /** The file to write to; undefined if no file is usable. */
   readonly path: string | undefined
   /** The reasons why a file, or a part of it, is not used. */
@@ -41,7 +42,25 @@ export interface FoundLog extends ReleaseLog {
 }
 
 /** Reads the log of a destination, with the entries of the group's other logins. The commands are only ever this user's own. */
-export async function readReleaseLog(dest: string): Promise<FoundLog> {
+export async function readReleaseLog(dest: string): Promise<Omit<FoundLog, 'path'>> {
+  const found = await inDestination(dest, async (held) => {
+    const { entries, hooks, warnings } = await readLogs(held)
+    return { entries, hooks, warnings: warnings.map((one) => one.replaceAll(held, dest)) }
+  })
+  return found ?? { entries: [], hooks: {}, warnings: [] }
+}
+
+/**
+ * Runs `work` with a path to the destination that no other user can redirect, because root holds the directory open. Undefined if root
+ * cannot open it, or may not follow its link. The delivery itself reports that.
+ */
+async function inDestination<T>(dest: string, work: (held: string) => Promise<T>): Promise<T | undefined> {
+  if (!isGuarded(dest)) return work(dest)
+  const directory = await openTrusted(resolve(dest)).catch(() => undefined)
+  return directory && work(directory.textAt('')).finally(() => directory.close())
+}
+
+async function readLogs(dest: string): Promise<FoundLog> {
   const others = await readOthersEntries(dest)
   const own = await readOwnLog(dest)
   const unshared = await unsharedLogs(dest, others.users)
@@ -134,10 +153,14 @@ export function validEntries(entries: unknown): ArchivedRelease[] {
 }
 
 /** Adds entries, or replaces those with the same ids. A destination without releases is left alone. Errors: dest-not-writable, no-space. */
-export async function addToReleaseLog(dest: string, added: ReleaseLog): Promise<void> {
-  if (!existsSync(join(dest, HISTORY))) return
-  const { path, warnings, ...before } = await readOwnLog(dest)
-  if (path === undefined) throw fail('dest-not-writable', { path: dest, reason: warnings.join(' ').slice(0, -1) })
+export function addToReleaseLog(dest: string, added: ReleaseLog): Promise<void> {
+  return inDestination(dest, (held) => addAt(held, dest, added))
+}
+
+async function addAt(held: string, dest: string, added: ReleaseLog): Promise<void> {
+  if (!existsSync(join(held, HISTORY))) return
+  const { path, warnings, ...before } = await readOwnLog(held)
+  if (path === undefined) throw fail('dest-not-writable', { path: dest, reason: warnings.join(' ').replaceAll(held, dest).slice(0, -1) })
   const entries = historyOf(new Map([...before.entries, ...added.entries].map((entry) => [entry.id, entry])).values())
   const used = new Set(entries.flatMap(({ settings: { steps } }) => [steps?.hook, steps?.before]))
   const hooks = Object.fromEntries(Object.entries({ ...before.hooks, ...added.hooks }).filter(([name]) => used.has(name)))
@@ -145,11 +168,11 @@ export async function addToReleaseLog(dest: string, added: ReleaseLog): Promise<
   const text = JSON.stringify(log)
   if (text === JSON.stringify(before)) return
   // The group's file comes first. If it fails, this user's own log still differs, so the next call tries both again.
-  if ((await sharingGroupOf(dest)) !== undefined) {
-    const shown = join(dest, `${LOG_NAME}-${process.getuid?.()}.group.json`)
+  if ((await sharingGroupOf(held)) !== undefined) {
+    const name = `${LOG_NAME}-${process.getuid?.()}.group.json`
     const fill = (file: FileHandle): Promise<void> =>
       showToGroup(file).then(() => file.writeFile(`${JSON.stringify({ entries: log.entries })}\n`))
-    await writeAside(shown, fill).catch(rethrow('write-dest', shown))
+    await writeAside(join(held, name), fill).catch(rethrow('write-dest', join(dest, name)))
   }
-  await writeAside(path, (file) => file.writeFile(`${text}\n`)).catch(rethrow('write-dest', path))
+  await writeAside(path, (file) => file.writeFile(`${text}\n`)).catch(rethrow('write-dest', join(dest, basename(path))))
 }

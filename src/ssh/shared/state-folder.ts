@@ -6,7 +6,7 @@
  *     PLACE/MACHINE.N/data    the data directory
  */
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
+import { lstat, mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { explainOutermost } from '../../agent/base/errno.ts'
@@ -15,6 +15,8 @@ import { lockDirectory, type DirectoryLock } from '../../agent/transfer/store/lo
 import { freeBytes } from '../../agent/transfer/store/space/free-space.ts'
 import { versionsDirectoryOf } from '../../agent/transfer/store/store-claim.ts'
 import { keptRateIn } from '../../agent/transfer/store/versions/kept-versions.ts'
+import { STICKY } from '../../outputs/disk/permissions.ts'
+import { trustedRealPath } from '../../outputs/disk/planted.ts'
 import { isPrivate, machineName, makePrivate, userCache } from './private-folder.ts'
 import { STATE_PREFIX } from './cache-layout.ts'
 import { ENTRANCE } from './own-entrance.ts'
@@ -50,10 +52,12 @@ export async function claimState({ name, cacheFolder, isCleaning, file }: StateW
   const places = placesOf(cacheFolder)
   // A file that is too large for all the usual places may still fit on the disk of its destination, so a folder beside the destination is
   // tried too. That folder is kept only if the delivery has to be resumed.
-  const beside = file && resolve(dirname(file.dest), `.${FOLDER}`)
+  const beside = file && (await placeIn(dirname(file.dest)))
   const tries = [
     ...(beside !== undefined && existsSync(beside) ? [{ place: beside, bytes: 0 }] : []),
-    ...(file === undefined ? [] : [...places.slice(0, 3), beside!].map((place) => ({ place, bytes: file.bytes }))),
+    ...(file === undefined
+      ? []
+      : [...places.slice(0, 3), ...(beside === undefined ? [] : [beside])].map((place) => ({ place, bytes: file.bytes }))),
     ...places.map((place) => ({ place, bytes: 0 })),
   ]
   const reasons = new Map<string, string>()
@@ -97,6 +101,20 @@ export function removeState(base: string): Promise<void> {
 export function placesOf(cacheFolder: string | undefined): string[] {
   const bases = cacheFolder === undefined ? ['/var/tmp', tmpdir(), userCache(), '/dev/shm'] : [cacheFolder]
   return bases.map((base) => resolve(base, FOLDER))
+}
+
+/** An agent uses its data directory by paths. So root takes no place that another user could exchange for a link. */
+async function placeIn(directory: string): Promise<string | undefined> {
+  if (process.getuid?.() !== 0) return resolve(directory, `.${FOLDER}`)
+  const real = await trustedRealPath(resolve(directory)).catch(() => undefined)
+  return real !== undefined && (await isRootsAlone(real)) ? join(real, `.${FOLDER}`) : undefined
+}
+
+/** Whether only root can rename a directory's entries of root's, and those on the way to it. A missing directory is root's to make. */
+async function isRootsAlone(directory: string): Promise<boolean> {
+  const found = await lstat(directory).catch(() => undefined)
+  if (found !== undefined && (found.uid !== 0 || ((found.mode & 0o022) !== 0 && (found.mode & STICKY) === 0))) return false
+  return directory === dirname(directory) || isRootsAlone(dirname(directory))
 }
 
 async function lockSlot(place: string): Promise<{ slot: string; lock: DirectoryLock }> {
