@@ -211,3 +211,12 @@ test('a writer waits for the one that has just created the directory', async (co
   await writeOutput(treeOf({ a: 'v1' }), site, { overwrite: true, writer: members[1]!.writer, onWait }, members[1]!.host)
   assert.deepEqual([[...waits], fs.readdirSync(site)], [['ann@laptop'], ['a']])
 })
+
+test("--delete removes a dead writer's stage, and does not count its files as removed", async (context) => {
+  const { site, members } = makeMembers(context)
+  const { writer, host } = members[0]!
+  fs.mkdirSync(join(site, '.polycast-0123abcd'), { recursive: true, mode: 0o700 })
+  for (const path of ['old', '.polycast-0123abcd/staged']) fs.writeFileSync(join(site, path), '')
+  const { files } = await writeOutput(treeOf({ a: 'v1' }), site, { overwrite: true, placing: { delete: true }, writer }, host)
+  assert.deepEqual([files.removed, fs.readdirSync(site)], [1, ['a']])
+})

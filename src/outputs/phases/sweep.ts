@@ -12,6 +12,7 @@ import { batchesOf, pathIn, shownPath, splitPath, type Job } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { remove, removeIfEmpty } from '../removal.ts'
 import { respell } from '../spelling.ts'
+import { isInStage } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
 import type { Removals } from './removals.ts'
 import { inBatchesOr } from './step-batches.ts'
@@ -92,6 +93,8 @@ export class Sweep {
   async #removeOther(parent: Directory, name: string, path: string, now: Look): Promise<void> {
     const real = join(parent.real, name)
     const onStuck = (inside: string): void => void this.left.push(`${path}${inside.slice(real.length)}`)
-    this.removed += await remove(parent, name, now, mayGoWith(this.#job, path, real), onStuck)
+    const count = await remove(parent, name, now, mayGoWith(this.#job, path, real), onStuck)
+    // The stage of a killed delivery has none of the destination's files, so the plan has not counted them either.
+    if (!isInStage(path)) this.removed += count
   }
 }
