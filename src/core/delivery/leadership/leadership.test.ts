@@ -21,6 +21,7 @@ class Script {
   replica: Led
   ballot: Ballot
   isRunning = false
+  isSeed = true
   outputs: LeadershipOutput[] = []
   readonly machine: Leadership<Led>
 
@@ -39,7 +40,7 @@ class Script {
         writtenAt: () => 0,
         replicaNodes: () => VOTERS.map((name) => ({ name, isSeed: true })),
         status: (name) => (name === 'a' ? 'dead' : 'live'),
-        mayStandBy: () => true,
+        mayStandBy: (name) => name !== 'b' || this.isSeed,
         isOldAgent: () => false,
         coordinator: () => (this.isRunning ? 'running' : undefined),
       },
@@ -147,6 +148,26 @@ test('a coordinator that restarts steps down if the replicas have a higher ballo
   node.ballot = { term: 3, by: 'c' }
   node.read()
   assert.deepEqual([node.outputs[0]?.type, node.answer], ['step-down', 'moved'])
+})
+
+test('a former seed drops an order that it has inherited, after a restart and after it has stepped down', () => {
+  for (const isRestart of [true, false]) {
+    const node = new Script(orderAt('b', 2), orderAt('b', 2))
+    node.isSeed = false
+    node.handle({ type: 'start', pinned: isRestart ? [] : ['d'] })
+    if (isRestart) node.ask({ type: 'resume' })
+    assert.deepEqual([node.outputs[0]?.type, node.answer], ['step-down', isRestart ? 'moved' : undefined])
+    node.reply('drop')
+  }
+})
+
+test('an origin that is not a seed resumes its own order', () => {
+  const order = orderAt('b', 1, { lead: { ...orderAt('b', 1).lead, origin: 'b' } })
+  const node = new Script(order, order)
+  node.isSeed = false
+  node.ask({ type: 'resume' })
+  node.read()
+  assert.equal(node.answer, 'driven')
 })
 
 test('a stop writes the pending changes, and no request follows it', () => {

@@ -51,6 +51,7 @@ export function replicaChanged(context: Context, id: string): void {
 
 export function beginResume(context: Context, id: string): Next {
   context.unverified.add(id)
+  if (hasLostRight(context, id)) return stepDown(context, id)
   // A read updates only a replica that this node holds.
   return context.view.ballot(id).term === 0 ? { phase: { name: 'restoring' }, job: { type: 'replicate' } } : verify(context, id)
 }
@@ -74,6 +75,7 @@ export function beginCheck(context: Context, id: string): Next {
     return own.ended !== undefined && view.isPinned(id) ? { phase: FINISHING, job: { type: 'replicate' } } : DONE
   }
   context.emit({ type: 'step-down', id })
+  if (own.ended === undefined && hasLostRight(context, id)) return { phase: { name: 'yielding' }, request: { type: 'drop' } }
   if (own.lead.driver !== self && own.ended !== undefined) return standBy(context, id)
   return { phase: { name: 'comparing', own: own as Led }, request: { type: 'read', quorum: { also: own.lead.voters } } }
 }
@@ -83,11 +85,7 @@ export function advanceStandby(context: Context, id: string, phase: StandbyPhase
     case 'restoring':
       return verify(context, id)
     case 'verifying':
-      if (result.type !== 'read' || !isCoordinator(context, id)) {
-        context.emit({ type: 'step-down', id })
-        context.spawn(id, { type: 'check' })
-        return { type: 'resumed', fate: 'moved' }
-      }
+      if (result.type !== 'read' || !isCoordinator(context, id)) return stepDown(context, id)
       if (result.mayBeOutdated) return { type: 'resumed', fate: 'forgotten' }
       context.unverified.delete(id)
       // The process may have ended between the ledger and the replicas.
@@ -107,6 +105,20 @@ export function advanceStandby(context: Context, id: string, phase: StandbyPhase
     case 'finishing':
       return result.type === 'failed' ? retry(context, id, result.failure) : DONE
   }
+}
+
+/**
+ * Whether this node has inherited an order and is no longer a seed of its secured cluster. Members refuse its calls, and the seeds do not
+ * let it read how the order went on. So it could only coordinate in vain, even after a cancel.
+ */
+function hasLostRight({ view, self }: Context, id: string): boolean {
+  return (view.own(id)?.lead?.origin ?? self) !== self && !view.mayStandBy(self)
+}
+
+function stepDown(context: Context, id: string): Next {
+  context.emit({ type: 'step-down', id })
+  context.spawn(id, { type: 'check' })
+  return { type: 'resumed', fate: 'moved' }
 }
 
 function verify({ view }: Context, id: string): Next {
