@@ -601,7 +601,7 @@ export class Content implements StoredContent, ContentCore {
     if (placements.length > 0) this.loans.clear()
     this.placedAt = at
     this.takenBytes = diskBytes(this.directory)
-    if (this.stamp !== undefined) this.stamp = await readStamp(this.path)
+    if (this.stamp !== undefined) this.stamp = await readStamp(this.path).catch(rethrow('data-dir', this.path))
     this.#host.relocated(this)
     if (placements.length === 0) await this.keep().catch(unlessNoSpace)
     // A full disk is tolerated here. Without this record, the next start finds the bytes as it does after a crash.
