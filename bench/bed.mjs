@@ -5,7 +5,7 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { createReadStream, existsSync, mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 
@@ -149,6 +149,33 @@ export function machineShare(before, after) {
 
 // ---- agents -----------------------------------------------------------------------
 
+/** The options of `parseArgs` that `clusterOf` reads. `--secured` names the default. */
+export const CLUSTER_OPTIONS = {
+  plain: { type: 'boolean', default: false },
+  secured: { type: 'boolean', default: false },
+  executable: { type: 'string' },
+}
+
+/** The options for `startAgents` that `CLUSTER_OPTIONS` ask for. */
+export function clusterOf({ plain, executable }) {
+  return { isSecured: !plain, program: executable === undefined ? cli : resolve(executable) }
+}
+
+/** The first words of a command of Polycast. A bundle needs a Node, and an executable has its own. */
+export function commandOf(program, node = process.execPath) {
+  return /\.c?js$/.test(program) ? [node, program] : [program]
+}
+
+/** The file with the API token of h0, which only a secured cluster has. */
+export function tokenFileIn(directory) {
+  return join(directory, 'h0', 'api-token')
+}
+
+/** The command by which h0 sends a file to all receivers. */
+export function sendCommand(source, { directory, program = cli, isSecured = false }) {
+  return [...commandOf(program), 'send', source, '--to', 'role=receiver', ...(isSecured ? ['--token-file', tokenFileIn(directory)] : [])]
+}
+
 /**
  * Starts an agent on a host: h0, or a receiver that joins it. `flags` are given without their dashes. `ready` rejects with the agent's last
  * output. `onOriginLog` gets each line that h0 logs. `program` can name another build of the command.
@@ -161,7 +188,7 @@ export function startAgent({
   join: seed,
   directory,
   flags = [],
-  node = process.execPath,
+  node,
   program = cli,
   originNice = '0',
   env = process.env,
@@ -177,7 +204,7 @@ export function startAgent({
     ...(k === 0 ? [] : ['--join', seed, '--tag', 'role=receiver']),
     ...flags.flatMap((flag) => `--${flag}`.split(' ')),
   ]
-  const child = launch(k, [...first, node, program, ...argv], {
+  const child = launch(k, [...first, ...commandOf(program, node), ...argv], {
     stdio: ['ignore', 'pipe', isShown && onLog === undefined ? 'inherit' : 'pipe'],
     env,
   })
@@ -202,7 +229,8 @@ export function startAgent({
  * Starts agents on h0 to h(n), and waits until they know each other and have gone quiet, like agents that have run for long.
  * In a large cluster h0 starts last, so that nobody gossips yet. Gossip about newcomers would leave later agents no CPU for their start.
  */
-export async function startAgents({ n, addresses, agents, flags = [], ...options }) {
+export async function startAgents({ n, addresses, agents, flags = [], isSecured = false, ...options }) {
+  if (isSecured) await secure(options.directory, n)
   const isLarge = n > STARTED_TOGETHER
   const common = { join: addresses.get('h0'), flags: isLarge ? [...flags, `join-retry-max ${JOIN_RETRY}`] : flags, ...options }
   const start = async (hosts) => {
@@ -217,6 +245,13 @@ export async function startAgents({ n, addresses, agents, flags = [], ...options
   await start(isLarge ? [0] : hosts)
   await settled(n)
   await calm(n)
+}
+
+/** Makes the data directories of a secured cluster. h0 is its seed, because it gives the orders. */
+async function secure(directory, n) {
+  const { SecuredCluster } = await import('../dist/test/testing/secured-directory.js')
+  const cluster = new SecuredCluster({ directory })
+  for (let k = 0; k <= n; k++) await cluster.directory(`h${k}`, k === 0 ? 'seed' : 'node', `h${k}`)
 }
 
 /** Waits until the agents' start no longer keeps the machine busy. Hundreds of agents take minutes to get to know each other. */
@@ -266,10 +301,10 @@ export async function readyOrder(source, tokenFile, { api = 'http://127.0.0.1:79
 }
 
 /** A delivery before the measured one, so that the code is compiled. The tools that it is compared with are compiled ahead of time. */
-export function warmUp(directory) {
-  const path = join(directory, 'warm.bin')
+export function warmUp(cluster) {
+  const path = join(cluster.directory, 'warm.bin')
   writeFileSync(path, randomBytes(8_000_000))
-  runOnHost(0, process.execPath, cli, 'send', path, '--to', 'role=receiver')
+  runOnHost(0, ...sendCommand(path, cluster))
 }
 
 /** Ends a process, by force if it must be. */

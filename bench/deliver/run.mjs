@@ -3,12 +3,14 @@
  * fields that bench/peers/README.md lists.
  *
  *   node bench/deliver/run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--node BINARY] [--set FLAG]
- *     [--origin-nice=N] [--secured] [--counts]
+ *     [--origin-nice=N] [--plain] [--executable FILE] [--counts]
  */
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
   addressesOfHosts,
+  CLUSTER_OPTIONS,
+  clusterOf,
   counters,
   cpuOf,
   machineCpu,
@@ -23,6 +25,7 @@ import {
   round,
   startAgents,
   STARTED_TOGETHER,
+  tokenFileIn,
   warmUp,
   wrongCopies,
 } from '../bed.mjs'
@@ -41,13 +44,13 @@ const { values, positionals } = parseArgs({
     set: { type: 'string', multiple: true, default: [] },
     'origin-nice': { type: 'string', default: '0' },
     counts: { type: 'boolean', default: false },
-    secured: { type: 'boolean', default: false },
+    ...CLUSTER_OPTIONS,
   },
 })
 const [count, size, rate] = positionals
 if (rate === undefined) {
   process.stderr.write(
-    'usage: run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--origin-nice=N] [--secured] [--counts]; F as 64M, RATE as 50mbit or none\n',
+    'usage: run.mjs N F RATE [--reps R] [--loss PCT] [--tree FILES] [--warm] [--dir DIR] [--origin-nice=N] [--plain] [--executable FILE] [--counts]; F as 64M, RATE as 50mbit or none\n',
   )
   process.exit(2)
 }
@@ -67,20 +70,15 @@ for (let rep = 0; rep < Number(values.reps); rep++) process.stdout.write(`${JSON
 async function measure({ directory, processes: agents }) {
   const countsDirectory = join(directory, 'counts')
   const source = values.tree === '0' ? makeFile(join(directory, 'payload.bin'), bytes) : makeTree(directory, Number(values.tree), bytes)
-  if (values.secured) {
-    const { SecuredCluster } = await import('../../dist/test/testing/secured-directory.js')
-    const secured = new SecuredCluster({ directory })
-    // h0 gives the orders, as seeds may.
-    for (const host of addressesOfHosts().keys()) await secured.directory(host, host === 'h0' ? 'seed' : 'node', host)
-  }
+  const cluster = { ...clusterOf(values), directory }
   // bench/multicast measures multicast.
   await startAgents({
-    ...{ n, addresses: addressesOfHosts(), directory, agents, node: values.node, originNice: values['origin-nice'] },
+    ...{ ...cluster, n, addresses: addressesOfHosts(), agents, node: values.node, originNice: values['origin-nice'] },
     flags: ['no-multicast', ...values.set],
     env: values.counts ? countedIn(countsDirectory) : process.env,
   })
-  const order = await readyOrder(source, values.secured ? join(directory, 'h0', 'api-token') : undefined)
-  if (values.warm) warmUp(directory)
+  const order = await readyOrder(source, cluster.isSecured ? tokenFileIn(directory) : undefined)
+  if (values.warm) warmUp(cluster)
   if (values.dir === '/dev/shm') touchMemory(directory, n * bytes)
   const pids = agents.map(({ child }) => child.pid)
   const counts = () => (values.counts ? countsOf(pids, countsDirectory) : undefined)
@@ -127,7 +125,7 @@ async function summary({ result, before, after, peaks, source, directory }) {
     ],
     settings: {
       ...{ loss: values.loss, tree: values.tree, warm: values.warm, node: process.version, set: values.set },
-      origin_nice: values['origin-nice'],
+      ...{ origin_nice: values['origin-nice'], secured: !values.plain, executable: values.executable !== undefined },
     },
   }
 }

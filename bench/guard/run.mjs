@@ -2,14 +2,15 @@
  * Runs the main deliveries in turns with the last release, and exits with 1 if one has become slower. This checkout drives both programs,
  * with one testbed and one file for each row.
  *
- *   node bench/guard/run.mjs [--release COMMIT | --checkout DIR]
+ *   node bench/guard/run.mjs [--release COMMIT | --checkout DIR] [--plain] [--executable FILE --released-executable FILE]
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { addressesOfHosts, cli, makeFile, median, onBed, parseBytes, readyOrder, spread, startAgents, stop, wrongCopies } from '../bed.mjs'
+import { addressesOfHosts, CLUSTER_OPTIONS, clusterOf, makeFile, median, onBed, parseBytes, readyOrder, spread } from '../bed.mjs'
+import { startAgents, stop, tokenFileIn, wrongCopies } from '../bed.mjs'
 import { touchMemory } from '../touched-memory.mjs'
 
 const LAST_RELEASE = 'ffe55930'
@@ -22,9 +23,18 @@ const ROWS = [
   { work: '64 MB to 16 at 50 Mbit/s', n: 16, size: '64M', rate: '50mbit', turns: 3 },
 ]
 
-const { values } = parseArgs({ options: { release: { type: 'string', default: LAST_RELEASE }, checkout: { type: 'string' } } })
-const checkout = values.checkout === undefined ? build(values.release) : resolve(values.checkout)
-const released = join(checkout, JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).bin.polycast)
+const { values } = parseArgs({
+  options: {
+    release: { type: 'string', default: LAST_RELEASE },
+    checkout: { type: 'string' },
+    'released-executable': { type: 'string' },
+    ...CLUSTER_OPTIONS,
+  },
+})
+if ((values.executable === undefined) !== (values['released-executable'] === undefined))
+  throw new Error('--executable and --released-executable go together, because an executable has another Node')
+const { program: own, isSecured } = clusterOf(values)
+const released = resolve(values['released-executable'] ?? programIn(values.checkout ?? build(values.release)))
 
 console.log('| work | this checkout, s | the release, s | ratio |\n| --- | --- | --- | --- |')
 for (const row of ROWS) {
@@ -33,6 +43,10 @@ for (const row of ROWS) {
   const verdict = `${ratio.toFixed(2)}${ratio > MAX_RATIO ? ' SLOWER' : ''}`
   console.log(`| ${row.work} | ${spread(ours, 'seconds')} | ${spread(theirs, 'seconds')} | ${verdict} |`)
   if (ratio > MAX_RATIO) process.exitCode = 1
+}
+
+function programIn(checkout) {
+  return join(checkout, JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')).bin.polycast)
 }
 
 /** Builds a commit of the history with its own dependencies, in a folder that lasts as long as this process. */
@@ -50,7 +64,7 @@ function build(commit) {
 /** Runs this checkout and the release alternately, and returns the runs of each. */
 async function inTurns({ n, size, turns }, { directory, processes }) {
   const source = makeFile(join(directory, 'payload.bin'), parseBytes(size))
-  const contenders = [cli, released].map((program) => ({ program, runs: [] }))
+  const contenders = [own, released].map((program) => ({ program, runs: [] }))
   for (let turn = 0; turn < turns; turn++) {
     // The second of two runs may find the machine warmer, so they swap places.
     for (const { program, runs } of turn % 2 === 0 ? contenders : contenders.toReversed())
@@ -67,8 +81,8 @@ async function inTurns({ n, size, turns }, { directory, processes }) {
 async function deliver({ source, size, ...cluster }) {
   const { program, n, directory, agents } = cluster
   mkdirSync(directory)
-  await startAgents({ ...cluster, addresses: addressesOfHosts(), flags: ['no-multicast'] })
-  const order = await readyOrder(source)
+  await startAgents({ ...cluster, isSecured, addresses: addressesOfHosts(), flags: ['no-multicast'] })
+  const order = await readyOrder(source, isSecured ? tokenFileIn(directory) : undefined)
   touchMemory(directory, n * parseBytes(size))
   const { receipts, rest } = await order.go()
   const times = receipts.filter(({ status }) => status === 'done').map(({ seconds }) => seconds)

@@ -13,7 +13,6 @@ import { parseArgs } from 'node:util'
 import { gzipSync } from 'node:zlib'
 import { someFiles, tarOf } from '../../dist/core/differences/testing/tar-fixture.js'
 import { Random } from '../../dist/core/lib/random.js'
-import { SecuredCluster } from '../../dist/test/testing/secured-directory.js'
 import { addressesOfHosts, cpuOf, machineCpu, median, onBed, onHost, round, startAgents, stop } from '../bed.mjs'
 import { hostsFolder, startContainerd, startDocker } from './daemons.mjs'
 import { addImage, REGISTRY_PORT, startRegistry } from './registry.mjs'
@@ -79,9 +78,8 @@ await onBed([String(REGISTRY_HOST), '--rate', 'none'], values.dir, async ({ dire
   const data = mkdtempSync(join(values.data, 'polycast-bench-'))
   const agents = []
   try {
-    if (!values.insecure) await secure(data)
     const flags = [`mirror-registry ${registry}`, `ca-file ${tls.certificate}`, ...values.set]
-    const started = startAgents({ n: REGISTRY_HOST - 1, addresses, directory: data, flags, agents })
+    const started = startAgents({ n: REGISTRY_HOST - 1, addresses, directory: data, flags, agents, isSecured: !values.insecure })
     const pushes = values.image.map((image) => [image, pusher(folder, image)])
     await started
     for (const engine of values.engine) {
@@ -181,11 +179,6 @@ function makeCertificate(directory, address) {
   const request = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '1', '-subj', '/CN=registry']
   execFileSync('openssl', [...request, '-addext', `subjectAltName=IP:${address}`, '-keyout', key, '-out', certificate], { stdio: 'ignore' })
   return { certificate, key }
-}
-
-async function secure(directory) {
-  const secured = new SecuredCluster({ directory })
-  for (let k = 0; k < REGISTRY_HOST; k++) await secured.directory(`h${k}`, k === 0 ? 'seed' : 'node', `h${k}`)
 }
 
 /** Runs a command on the engines' host. It does not block, because the registry's log must be read meanwhile. */

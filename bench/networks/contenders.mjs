@@ -1,7 +1,7 @@
 /** The tools that this bench compares. Each is a `Peer` (bench/peers/peer.mjs). */
 import { readFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { cli, listening, startAgents } from '../bed.mjs'
+import { listening, sendCommand, startAgents } from '../bed.mjs'
 import { Peer } from '../peers/peer.mjs'
 import { Libtorrent } from '../peers/tcp-peers.mjs'
 import { nginxCommand, PORT } from '../wire/servers.mjs'
@@ -24,22 +24,25 @@ class Http extends Peer {
   }
 }
 
-export const CONTENDERS = { polycast: polycastOf(cli), libtorrent: Libtorrent, http: Http }
+/** The contenders by their names. `cluster` comes from `clusterOf`. */
+export function contendersFor(cluster) {
+  return { polycast: polycastOf(cluster), libtorrent: Libtorrent, http: Http }
+}
 
 /** Polycast as another checkout has built it. */
-export function polycastIn(checkout) {
+export function polycastIn(checkout, cluster) {
   const { bin } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8'))
-  return polycastOf(resolve(checkout, bin.polycast))
+  return polycastOf({ ...cluster, program: resolve(checkout, bin.polycast) })
 }
 
 /** The agents run beforehand, and the start of the command `send` is part of the time. */
-function polycastOf(program) {
+function polycastOf(cluster) {
   return class extends Peer {
-    static needs = [program]
+    static needs = [cluster.program]
 
     async prepare() {
       const { n, addresses, directory, processes } = this.run
-      await startAgents({ n, addresses, directory, agents: processes, program, flags: ['no-multicast'] })
+      await startAgents({ ...cluster, n, addresses, directory, agents: processes, flags: ['no-multicast'] })
     }
 
     signal(host, signal) {
@@ -47,8 +50,8 @@ function polycastOf(program) {
     }
 
     send() {
-      const { source, limitMs } = this.run
-      return this.start(0, 'sender', [process.execPath, program, 'send', source, '--to', 'role=receiver', '--timeout', `${limitMs}ms`])
+      const { source, directory, limitMs } = this.run
+      return this.start(0, 'sender', [...sendCommand(source, { ...cluster, directory }), '--timeout', `${limitMs}ms`])
     }
 
     copy(host) {

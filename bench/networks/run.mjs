@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import {
   attemptOnBed,
+  CLUSTER_OPTIONS,
+  clusterOf,
   counters,
   folderUntilExit,
   machineCpu,
@@ -23,14 +25,15 @@ import { DELAY_PROGRAMS } from '../delay.mjs'
 import { atLeast, namesIn, optionsOrExit } from '../flags.mjs'
 import { missingPrograms } from '../peers/peer.mjs'
 import { chartOf } from './chart.mjs'
-import { CONTENDERS, polycastIn } from './contenders.mjs'
+import { contendersFor, polycastIn } from './contenders.mjs'
 import { boundOf, networkOf, scaled, SHAPES } from './shapes.mjs'
 import { makeSites, setLinks } from './shaping.mjs'
 
+const CONTENDER_NAMES = Object.keys(contendersFor({}))
 const USAGE = `usage: npm run bench -- networks [--shapes A,B] [--contenders A,B] [--checkout NAME=DIR]
-         [--receivers N] [--runs R] [--scale S] [--size F] [--json FILE] [--svg FILE]
+         [--receivers N] [--runs R] [--scale S] [--size F] [--json FILE] [--svg FILE] [--plain] [--executable FILE]
   shapes: ${Object.keys(SHAPES).join(', ')}
-  contenders: ${Object.keys(CONTENDERS).join(', ')}`
+  contenders: ${CONTENDER_NAMES.join(', ')}`
 /** With fewer, a site or a group of receivers would be empty. */
 const MIN_RECEIVERS = 2
 /**
@@ -76,7 +79,7 @@ function readOptions() {
   const { values } = parseArgs({
     options: {
       shapes: { type: 'string', default: Object.keys(SHAPES).join(',') },
-      contenders: { type: 'string', default: Object.keys(CONTENDERS).join(',') },
+      contenders: { type: 'string', default: CONTENDER_NAMES.join(',') },
       checkout: { type: 'string', multiple: true, default: [] },
       receivers: { type: 'string' },
       runs: { type: 'string', default: '1' },
@@ -84,6 +87,7 @@ function readOptions() {
       size: { type: 'string' },
       json: { type: 'string' },
       svg: { type: 'string' },
+      ...CLUSTER_OPTIONS,
     },
   })
   const options = {
@@ -105,11 +109,13 @@ function readOptions() {
 }
 
 function contendersOf(values) {
-  const chosen = new Map(namesIn(CONTENDERS, values.contenders).map((name) => [name, CONTENDERS[name]]))
+  const cluster = clusterOf(values)
+  const all = contendersFor(cluster)
+  const chosen = new Map(namesIn(all, values.contenders).map((name) => [name, all[name]]))
   for (const checkout of values.checkout) {
     const [, name, directory] = /^([^=]+)=(.+)$/.exec(checkout) ?? []
     if (name === undefined || chosen.has(name)) throw new Error(`--checkout ${checkout}: give NAME=DIR, with a name of its own`)
-    chosen.set(name, polycastIn(directory))
+    chosen.set(name, polycastIn(directory, cluster))
   }
   return chosen
 }

@@ -2,13 +2,14 @@
  * The bytes and seconds of an update, with differences and without, and over ssh, beside rsync and zstd. Prints a JSON line for each
  * delivery on standard error, and a table in Markdown.
  *
- *   npm run bench -- updates [--pairs A,B] [--rates 20mbit,1gbit] [--receivers N]
+ *   npm run bench -- updates [--pairs A,B] [--rates 20mbit,1gbit] [--receivers N] [--plain] [--executable FILE]
  */
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { addressesOfHosts, cli, counters, folderUntilExit, onBed, round, runOnHost, startAgents, table, wrongCopies } from '../bed.mjs'
+import { addressesOfHosts, CLUSTER_OPTIONS, clusterOf, counters, folderUntilExit, onBed, round, runOnHost } from '../bed.mjs'
+import { sendCommand, startAgents, table, wrongCopies } from '../bed.mjs'
 import { updatesOverSsh } from './over-ssh.mjs'
 import { PAIRS } from './pairs.mjs'
 
@@ -17,6 +18,7 @@ const { values } = parseArgs({
     pairs: { type: 'string', default: Object.keys(PAIRS).join() },
     rates: { type: 'string', default: '20mbit,1gbit' },
     receivers: { type: 'string', default: '8' },
+    ...CLUSTER_OPTIONS,
   },
 })
 const [names, rates, n] = [values.pairs.split(','), values.rates.split(','), Number(values.receivers)]
@@ -47,7 +49,8 @@ process.stdout.write(table([...head, ...rates.map((rate) => `seconds at ${rate} 
 
 /** Delivers both versions of each pair from one path. Returns the second one's time, and the bytes at the average receiver's interface. */
 async function updates(mode, { directory, processes }) {
-  await startAgents({ n, addresses: addressesOfHosts(), directory, agents: processes, flags: ['no-multicast', `differences ${mode}`] })
+  const cluster = { ...clusterOf(values), directory }
+  await startAgents({ ...cluster, n, addresses: addressesOfHosts(), agents: processes, flags: ['no-multicast', `differences ${mode}`] })
   const receivers = Array.from({ length: n }, (_, k) => `h${k + 1}`)
   const received = (all = counters()) => receivers.reduce((sum, host) => sum + all[host].rx, 0) / n
   const results = {}
@@ -56,7 +59,7 @@ async function updates(mode, { directory, processes }) {
     for (const version of [1, 2]) {
       copyFileSync(pathOf(name, version), source)
       const [bytesBefore, begun] = [received(), performance.now()]
-      runOnHost(0, process.execPath, cli, 'send', source, '--to', 'role=receiver')
+      runOnHost(0, ...sendCommand(source, cluster))
       results[name] = { seconds: round((performance.now() - begun) / 1000, 1), bytes: received() - bytesBefore }
       process.stderr.write(`${JSON.stringify({ name, version, mode, ...results[name] })}\n`)
     }

@@ -6,20 +6,16 @@
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { SecuredCluster } from '../../dist/test/testing/secured-directory.js'
-import { addressesOfHosts, cli, makeFile, onBed, parseBytes, round, runOnHost, startAgents, wrongCopies } from '../bed.mjs'
+import { addressesOfHosts, cli, makeFile, onBed, parseBytes, round, runOnHost, startAgents, tokenFileIn, wrongCopies } from '../bed.mjs'
 
 const { values } = parseArgs({ options: { size: { type: 'string', default: '500M' } } })
 const bytes = parseBytes(values.size)
 const [SEED, BUILD_MACHINE] = [0, 2]
 
 await onBed(['2', '--rate', 'none'], '/dev/shm', async ({ directory, processes: agents }) => {
-  const secured = new SecuredCluster({ directory })
-  await secured.directory('h0', 'seed', 'h0')
-  await secured.directory('h1', 'node', 'h1')
   const addresses = addressesOfHosts()
-  await startAgents({ n: 1, addresses, directory, agents, httpBind: '0.0.0.0' })
-  const admin = readFileSync(join(directory, 'h0', 'api-token'), 'utf8').trim()
+  await startAgents({ n: 1, addresses, directory, agents, httpBind: '0.0.0.0', isSecured: true })
+  const admin = readFileSync(tokenFileIn(directory), 'utf8').trim()
   const polycast = (host, token, ...args) => runOnHost(host, 'env', `POLYCAST_TOKEN=${token}`, process.execPath, cli, ...args, '--json')
   const { token } = JSON.parse(polycast(SEED, admin, 'token', 'create', '--role', 'deliver', '--name', 'bench'))
 
