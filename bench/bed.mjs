@@ -230,7 +230,7 @@ export function startAgent({
  * In a large cluster h0 starts last, so that nobody gossips yet. Gossip about newcomers would leave later agents no CPU for their start.
  */
 export async function startAgents({ n, addresses, agents, flags = [], isSecured = false, ...options }) {
-  if (isSecured) await secure(options.directory, n)
+  if (isSecured) await secure(options.directory, n, addresses)
   const isLarge = n > STARTED_TOGETHER
   const common = { join: addresses.get('h0'), flags: isLarge ? [...flags, `join-retry-max ${JOIN_RETRY}`] : flags, ...options }
   const start = async (hosts) => {
@@ -248,10 +248,12 @@ export async function startAgents({ n, addresses, agents, flags = [], isSecured 
 }
 
 /** Makes the data directories of a secured cluster. h0 is its seed, because it gives the orders. */
-async function secure(directory, n) {
+async function secure(directory, n, addresses) {
   const { SecuredCluster } = await import('../dist/test/testing/secured-directory.js')
   const cluster = new SecuredCluster({ directory })
-  for (let k = 0; k <= n; k++) await cluster.directory(`h${k}`, k === 0 ? 'seed' : 'node', `h${k}`)
+  const seed = { host: addresses.get('h0'), gossipPort: 7946, swarmPort: 7947 }
+  for (const host of Array.from({ length: n + 1 }, (_, k) => `h${k}`))
+    await cluster.directory(host, host === 'h0' ? 'seed' : 'node', host, { hosts: [addresses.get(host), '127.0.0.1'], seed })
 }
 
 /** Waits until the agents' start no longer keeps the machine busy. Hundreds of agents take minutes to get to know each other. */
