@@ -72,7 +72,7 @@ export class LinkMachine {
   #unackedBytes = 0
   #receivedAt = 0
   /** When the hello was sent, and whether the other side has told its time of arrival. */
-  readonly #openedAt: number
+  #openedAt: number
   #isTimed = false
   #isParallel = false
 
@@ -87,7 +87,8 @@ export class LinkMachine {
     this.window = new LinkWindow(shared, shared.uplink, () => outlet.onRoom())
   }
 
-  start(): void {
+  start(now: number = this.#openedAt): void {
+    this.#openedAt = now
     const { self, meant = '', lane } = this.#identity
     this.#outlet.say({
       type: 'hello',

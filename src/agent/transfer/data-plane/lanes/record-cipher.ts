@@ -1,5 +1,5 @@
 /**
- * Encrypts the records of a lane's connection with AES-128-GCM (docs/specs/25-links.md §2). The key comes from the connection's TLS
+ * Encrypts the records of a connection that has left TLS with AES-128-GCM (docs/specs/25-links.md §2). The key comes from the connection's
  * handshake and serves one direction. The nonce is the record's number, so no record can be dropped, repeated or moved.
  *
  * It calls the OpenSSL inside Node directly (EVP_EncryptInit(3)). `node:crypto` returns a new buffer for every piece, which doubles the
@@ -31,7 +31,7 @@ const openSsl: () => OpenSsl | undefined = fromCLibrary((program) => {
   }
 })
 
-/** Whether this Node lets its OpenSSL be called. If not, a secured node has no lanes for links. */
+/** Whether this Node lets its OpenSSL be called. If not, a secured node's links stay in TLS, and have no lanes. */
 export function canEncryptRecords(): boolean {
   return openSsl() !== undefined
 }
@@ -50,12 +50,14 @@ export class RecordCipher {
     this.#require(this.#ssl.init(this.#context, this.#ssl.algorithm(), null, key, null, role === 'sender' ? 1 : 0))
   }
 
-  /** Writes the next record into `record`, which is `TAG_BYTES` longer than `plain`. */
-  seal(plain: Uint8Array, record: Uint8Array): void {
-    assert(record.length === plain.length + TAG_BYTES, 'room for the tag')
+  /** Writes the next record into `record`, which is `TAG_BYTES` longer than `plain` and `rest` together. */
+  seal(plain: Uint8Array, record: Uint8Array, rest?: Uint8Array): void {
+    const plainBytes = plain.length + (rest?.length ?? 0)
+    assert(record.length === plainBytes + TAG_BYTES, 'room for the tag')
     this.#transform(plain, record)
+    if (rest !== undefined) this.#require(this.#ssl.update(this.#context, record.subarray(plain.length), this.#length, rest, rest.length))
     this.#require(this.#ssl.final(this.#context, record, this.#length))
-    this.#require(this.#ssl.control(this.#context, GET_TAG, TAG_BYTES, record.subarray(plain.length)))
+    this.#require(this.#ssl.control(this.#context, GET_TAG, TAG_BYTES, record.subarray(plainBytes)))
   }
 
   /** Decrypts the next record in place. Returns false if the record fails authentication, and its bytes must then not be used. */

@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict'
+import { createCipheriv } from 'node:crypto'
 import test from 'node:test'
 import * as fc from 'fast-check'
 import { FRAME_TYPES, maxBodyBytes, writeFrameHeader } from '../../../../core/swarm/frames.ts'
+import { canEncryptRecords } from '../lanes/record-cipher.ts'
+import { FrameCipher } from './frame-cipher.ts'
 import { FrameReader } from './frame-reader.ts'
 import { SLAB_BYTES } from '../buffers/slabs.ts'
+
+const skip = canEncryptRecords() ? false : 'NOT RUN: koffi cannot call the OpenSSL of this Node'
+const KEY = Buffer.alloc(16, 7)
 
 interface Frame {
   readonly frameType: number
@@ -19,9 +25,18 @@ function encoded({ frameType, channel, body }: Frame): Buffer {
 }
 
 /** Feeds the bytes to a reader, cycling through the lengths in `pieces`. Returns the frames, and the error that stopped the reader. */
-function feed(bytes: Buffer, pieces: readonly number[], isFrugal = false): { frames: Frame[]; error: string | undefined } {
+function feed(
+  bytes: Buffer,
+  pieces: readonly number[],
+  isFrugal = false,
+  cipher?: FrameCipher,
+): { frames: Frame[]; error: string | undefined } {
   const frames: Frame[] = []
-  const reader = new FrameReader((frameType, channel, body) => frames.push({ frameType, channel, body: Buffer.from(body) }), isFrugal)
+  const reader = new FrameReader(
+    (frameType, channel, body) => frames.push({ frameType, channel, body: Buffer.from(body) }),
+    isFrugal,
+    cipher,
+  )
   for (let at = 0, piece = 0; at < bytes.length; piece++) {
     const space = reader.space()
     const count = Math.min(space.length, pieces[piece % pieces.length]!, bytes.length - at)
@@ -121,4 +136,44 @@ test('after a long frame, little of the next one is read before its slab is chos
     reader.commit(reads.at(-1)!)
   }
   assert.deepEqual(reads, [SLAB_BYTES, frame.length - SLAB_BYTES + 4096, frame.length, frame.length - 4096])
+})
+
+/** Encrypts the frame with this number as docs/specs/02-swarm.md §2 says, with Node's own cipher. */
+function sealed(frame: Frame, number: number): Buffer {
+  const plain = encoded(frame)
+  const cipher = createCipheriv('aes-128-gcm', KEY, Buffer.from([...Array<number>(11).fill(0), number]))
+  return Buffer.concat([plain.subarray(0, 4), cipher.update(plain.subarray(4)), cipher.final(), cipher.getAuthTag()])
+}
+
+function feedSealed(bytes: Buffer, pieces: readonly number[]): ReturnType<typeof feed> {
+  const cipher = new FrameCipher(KEY, KEY)
+  const result = feed(bytes, pieces, false, cipher)
+  cipher.free()
+  return result
+}
+
+test('encrypted frames come out unchanged, and after a changed byte only those before it do', { skip }, () => {
+  const somePieces = fc.array(fc.integer({ min: 1, max: 100_000 }), { minLength: 1, maxLength: 8 })
+  fc.assert(
+    fc.property(someFrames, somePieces, fc.nat(), fc.oneof(fc.nat(8), fc.nat()), (wanted, pieces, which, at) => {
+      const frames = wanted.map(({ frameType, channel, length }, i) => ({
+        ...{ frameType, channel },
+        body: Buffer.alloc(Math.min(length, maxBodyBytes(frameType)), i + 1),
+      }))
+      const records = frames.map(sealed)
+      assert.deepEqual(feedSealed(Buffer.concat(records), pieces), { frames, error: undefined })
+      const changed = records[which % records.length]
+      if (changed === undefined) return
+      changed[at % changed.length]! ^= 1
+      assert.deepEqual(feedSealed(Buffer.concat(records), pieces).frames, frames.slice(0, which % records.length))
+    }),
+    { numRuns: 60, seed: 1 },
+  )
+})
+
+test('an encrypted frame that is repeated, or too long for its type, is refused', { skip }, () => {
+  const ping = { frameType: FRAME_TYPES.ping, channel: 0, body: Buffer.alloc(8) }
+  assert.equal(feedSealed(Buffer.concat([sealed(ping, 0), sealed(ping, 0)]), [100]).error, 'a frame that fails authentication')
+  assert.match(feedSealed(sealed({ ...ping, body: Buffer.alloc(9) }, 0), [100]).error!, /with 9 bytes, at most 8/)
+  assert.match(feedSealed(Buffer.alloc(8, 0x17), [100]).error!, /at most 16777224/)
 })

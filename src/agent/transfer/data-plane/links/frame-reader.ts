@@ -2,10 +2,13 @@
  * Cuts the bytes of a connection into frames (docs/specs/02-swarm.md §2), without copying frames that lie whole in a slab.
  *
  * The socket reads into `space()`; `commit` then hands out every frame that is complete. A frame that does not fit the rest of
- * its slab is moved to the beginning of another one. Nothing is allocated for a length that its type does not allow.
+ * its slab is moved to the beginning of another one. Nothing is allocated for a length that its type does not allow. An encrypted
+ * frame hides its type until it is whole, so until then it has the limit of the longest type.
  */
 import { FRAME_HEADER_BYTES, FRAME_TYPES, maxBodyBytes } from '../../../../core/swarm/frames.ts'
 import { wireError, type WireError } from '../../../../core/wire/wire-error.ts'
+import { TAG_BYTES } from '../lanes/record-cipher.ts'
+import type { FrameCipher } from './frame-cipher.ts'
 import { Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 
 /** Takes a frame; `body` is valid during the call, or as long as the slab is retained. */
@@ -25,6 +28,7 @@ const NEXT_BYTES = 4 * 1024
 export class FrameReader {
   readonly #listener: FrameListener
   readonly #isFrugal: boolean
+  readonly #cipher: Pick<FrameCipher, 'open'> | undefined
   #slab: Slab
   /** Where the first unread frame begins, and where the bytes end. */
   #begin = 0
@@ -34,7 +38,8 @@ export class FrameReader {
   #isStopped = false
 
   /** A frugal reader holds little memory between frames. It is for links without chunks, of which a seed has thousands. */
-  constructor(listener: FrameListener, isFrugal: boolean = false) {
+  constructor(listener: FrameListener, isFrugal: boolean = false, cipher?: Pick<FrameCipher, 'open'>) {
+    this.#cipher = cipher
     this.#listener = listener
     this.#isFrugal = isFrugal
     this.#slab = this.#take(0)
@@ -59,11 +64,17 @@ export class FrameReader {
   commit(count: number): WireError | undefined {
     this.#end += count
     this.#missingBytes = 0
+    const cipher = this.#cipher
     let needed = 0
     while (this.#end - this.#begin >= FRAME_HEADER_BYTES) {
       const { buffer } = this.#slab
       const bodyBytes = buffer.readUInt32BE(this.#begin)
-      const frameType = buffer[this.#begin + 4]!
+      const body = this.#begin + FRAME_HEADER_BYTES
+      const end = body + bodyBytes + (cipher === undefined ? 0 : TAG_BYTES)
+      const isWhole = end <= this.#end
+      if (isWhole && cipher?.open(buffer.subarray(this.#begin, end)) === false)
+        return wireError('disconnect', 'a frame that fails authentication')
+      const frameType = isWhole || cipher === undefined ? buffer[this.#begin + 4]! : FRAME_TYPES.data
       if (bodyBytes > maxBodyBytes(frameType)) {
         return wireError(
           'disconnect',
@@ -71,14 +82,13 @@ export class FrameReader {
         )
       }
       if (frameType === FRAME_TYPES.data) this.#isAfterLongFrame = bodyBytes >= LONG_FRAME_BYTES
-      const body = this.#begin + FRAME_HEADER_BYTES
-      if (this.#end < body + bodyBytes) {
-        needed = FRAME_HEADER_BYTES + bodyBytes
-        this.#missingBytes = body + bodyBytes - this.#end
+      if (!isWhole) {
+        needed = end - this.#begin
+        this.#missingBytes = end - this.#end
         break
       }
       const channel = buffer.readUInt16BE(this.#begin + 6)
-      this.#begin = body + bodyBytes
+      this.#begin = end
       this.#listener(frameType, channel, buffer.subarray(body, body + bodyBytes), this.#slab)
       if (this.#isStopped) return undefined
     }

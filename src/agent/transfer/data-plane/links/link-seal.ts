@@ -18,6 +18,7 @@ import type { Identity, TrustMaterial } from '../../../base/certificates/materia
 import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts'
 import { explainFailure, FOREIGN_TLS, isPlainText } from '../../../base/network/connection-failure.ts'
 import { awakeClock, type Clock } from '../../../base/time/clock.ts'
+import { EXIT_PROTOCOL, isWorthLeavingTls } from './tls-exit.ts'
 import { remember } from '../../../base/remember.ts'
 
 /** The ALPN names of members' connections to the port for deliveries. docs/specs/22-outbound.md has the last two. */
@@ -105,6 +106,7 @@ export class LinkSeal {
     target: { readonly host: string; readonly port: number } | { readonly socket: Duplex; readonly servername?: string },
     name: string | undefined,
     purpose: Purpose = 'link',
+    mayLeaveTls: boolean = false,
   ): { socket: TLSSocket; peer: () => Peer | string } {
     const key = name ?? ('host' in target ? `${target.host} ${target.port}` : '')
     const known = this.#sessions.get(key)
@@ -113,7 +115,7 @@ export class LinkSeal {
       ...target,
       secureContext: check.context(),
       // The usual protocol is always offered too. Without it, an older agent would end the handshake before showing its name.
-      ALPNProtocols: [...new Set([PROTOCOLS[purpose], PROTOCOLS.link])],
+      ALPNProtocols: [...new Set([mayLeaveTls ? EXIT_PROTOCOL : PROTOCOLS[purpose], PROTOCOLS.link])],
       rejectUnauthorized: false,
       // Certificates name members, and not their addresses.
       checkServerIdentity: () => undefined,
@@ -166,10 +168,11 @@ export class LinkSeal {
     // Any error ends the connection, and the code below waits for that.
     raw.on('error', () => undefined)
     const cancelTimeout = this.#timeouts.schedule(HANDSHAKE_MS, () => raw.destroy())
+    const mayLeaveTls = !(raw instanceof TLSSocket) && isWorthLeavingTls(raw)
     const socket = new TLSSocket(carrierOf(raw), {
       isServer: true,
       secureContext: this.#check.context(),
-      ALPNProtocols: [...Object.values(PROTOCOLS), JOIN_PROTOCOL],
+      ALPNProtocols: [...(mayLeaveTls ? [EXIT_PROTOCOL] : []), ...Object.values(PROTOCOLS), JOIN_PROTOCOL],
       requestCert: true,
       rejectUnauthorized: false,
     })

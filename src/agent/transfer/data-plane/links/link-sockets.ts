@@ -91,7 +91,8 @@ export function sealedInto(socket: TLSSocket, link: Link, onTurn: (link: Link, c
   socket.resume()
 }
 
-function intoLink(intake: Intake): OnRead {
+/** The option `onread` of a socket that reads into its link. */
+export function intoLink(intake: Intake): OnRead {
   const first = Buffer.alloc(FIRST_READ_BYTES)
   return {
     buffer: () => intake.link?.space() ?? first,

@@ -33,6 +33,7 @@ import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
 import { deliveryRate, tcpTotals } from '../meters/tcp-totals.ts'
 import { KEY_BYTES } from '../lanes/record-cipher.ts'
+import type { FrameCipher } from './frame-cipher.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Peer } from './link-seal.ts'
 import type { LinkRates } from './link-rates.ts'
@@ -94,6 +95,10 @@ export interface LinkOwner {
 export interface LinkOptions extends LinkIdentity {
   /** The owner of the certificate that the other side has shown; undefined if links are not encrypted. */
   readonly peer?: Peer | undefined
+  /** Set if the connection has left TLS. The link frees it. */
+  readonly cipher?: FrameCipher | undefined
+  /** Whether the hello must wait for the first bytes of the other side (`tls-exit.ts`). */
+  readonly speaksSecond?: boolean | undefined
   /** Gets the messages and calls of all links. */
   readonly owner: LinkOwner
   /** The link calls these two instead of the owner's `onHello` and `onClose`. */
@@ -143,6 +148,8 @@ export class Link implements LinkOutlet {
   /** Channels that the other side has opened without a pass. */
   readonly #unproved: Set<number> = new Set()
   readonly #reader: FrameReader
+  readonly #cipher: FrameCipher | undefined
+  #isHelloDue: boolean
   readonly #gather: LinkGather = new LinkGather()
   readonly #wake: WakeThreshold
   /** Bytes of chunks that were handed over, to the socket or to lanes. */
@@ -171,12 +178,15 @@ export class Link implements LinkOutlet {
     this.peer = options.peer
     this.dialParallel = options.dialParallel
     this.#options = options
+    this.#cipher = options.cipher
+    this.#isHelloDue = options.speaksSecond === true
     this.heardAt = options.now()
     this.#machine = options.links.open(options, this, this.heardAt)
     this.window = this.#machine.window
     this.#reader = new FrameReader(
       (frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab),
       options.heartbeatMs !== undefined,
+      options.cipher,
     )
     this.#wake = new WakeThreshold(socket)
     socket.setNoDelay(true)
@@ -184,8 +194,9 @@ export class Link implements LinkOutlet {
     socket.on('close', () => {
       this.close('the connection ended')
       this.#reader.free()
+      this.#cipher?.free()
     })
-    this.#machine.start()
+    if (!this.#isHelloDue) this.#machine.start()
   }
 
   /** Whether the other side reads the addressee of a call. Earlier versions treat that field as an error. */
@@ -240,6 +251,7 @@ export class Link implements LinkOutlet {
 
   /** Ends the link, but keeps its connection for a lane. If the process has no descriptor left, the connection ends too. */
   detach(onDetached: (connection: DetachedConnection) => void): void {
+    if (this.#cipher !== undefined) return this.close('a connection for a lane must stay in TLS until the lane has it')
     const fd = descriptors()!.hold(this.fd)
     if (fd < 0) return this.close('there is no file descriptor for its lane')
     const key = this.peer && (this.socket as TLSSocket).exportKeyingMaterial(KEY_BYTES, LANE_KEY_LABEL, Buffer.from(this.lane!))
@@ -302,6 +314,10 @@ export class Link implements LinkOutlet {
     if (this.isClosed) return
     this.hear()
     this.receivedBytes += count
+    if (this.#isHelloDue) {
+      this.#isHelloDue = false
+      this.#machine.start(this.heardAt)
+    }
     const error = this.#reader.commit(count)
     if (error !== undefined) this.#refuse(error)
   }
@@ -319,7 +335,8 @@ export class Link implements LinkOutlet {
     const missingBytes = this.missingBytes - untakenBytes
     this.rest(this.#gather.waitMs(count, offered, missingBytes, this.heardAt))
     // Some of the missing bytes may have come already, in an incomplete TLS record.
-    this.#wake.set(this.#gather.wakeBytes(this.peer === undefined ? missingBytes : Math.max(0, missingBytes - SEALED_RECORD_BYTES)))
+    const isInTls = this.peer !== undefined && this.#cipher === undefined
+    this.#wake.set(this.#gather.wakeBytes(isInTls ? Math.max(0, missingBytes - SEALED_RECORD_BYTES) : missingBytes))
   }
 
   /** Pauses reading until the returned function is called and all other holds are released. */
@@ -468,13 +485,15 @@ export class Link implements LinkOutlet {
     carrier.sentFrames++
     carrier.sentBytes += head.length + bytes.length
     carrier.#queue(bytes.length)
-    carrier.socket.cork()
-    carrier.socket.write(head)
-    carrier.socket.write(bytes, () => {
+    const onWritten = (): void => {
       carrier.#queue(-bytes.length)
       payload.release()
       if (this.#isQueueFull && this.hasRoom()) this.onRoom()
-    })
+    }
+    if (carrier.#cipher !== undefined) return carrier.#cipher.write(carrier.socket, head, bytes, onWritten)
+    carrier.socket.cork()
+    carrier.socket.write(head)
+    carrier.socket.write(bytes, onWritten)
     carrier.socket.uncork()
   }
 
@@ -547,9 +566,10 @@ export class Link implements LinkOutlet {
   }
 
   #write(frame: Uint8Array): void {
-    if (this.#isDetached) return
+    // The cipher of a destroyed socket may be freed.
+    if (this.#isDetached || this.socket.destroyed) return
     this.sentBytes += frame.length
-    this.socket.write(frame)
+    this.socket.write(this.#cipher?.seal(frame) ?? frame)
     if (this.#unreadBytes() > MAX_UNREAD_BYTES) this.close('it does not read from the connection')
   }
 

@@ -1,16 +1,18 @@
 /** Links of secured nodes, over real sockets on loopback: the peers that are accepted or refused, and the reasons that they are told. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import { connect, createServer, type AddressInfo } from 'node:net'
 import test, { type TestContext } from 'node:test'
-import { connect as connectSealed } from 'node:tls'
+import { connect as connectSealed, TLSSocket } from 'node:tls'
 import { isPolycastError } from '../../../base/errors.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import { PeerCheck } from '../../../base/certificates/peer-check.ts'
 import { Payload } from '../buffers/slabs.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { hello, LinksNode, speakTo, until } from '../testing/links-node.ts'
+import { canLeaveTls } from './tls-exit.ts'
 
+const skip = canLeaveTls() ? false : 'NOT RUN: koffi cannot call the OpenSSL of this Node'
 const SWARM = 'ab'.repeat(32)
 const DAY_MS = 86_400_000
 const cluster = new ClusterTrust()
@@ -27,69 +29,146 @@ function unreachable(reason: RegExp): (error: unknown) => boolean {
   }
 }
 
+/** Makes a node dial as older agents do, which do not offer to leave TLS. */
+function keepInTls({ links: { seal } }: LinksNode): void {
+  const dial = seal!.dial.bind(seal)
+  seal!.dial = (target, name) => dial(target, name)
+}
+
+/** Changes the bytes of one connection on their way to a node. It returns undefined to cut the connection. */
+type Filter = (bytes: Buffer) => Buffer | undefined
+
 /** Copies all that goes to a node, and back. */
-async function tapOn(t: TestContext, node: LinksNode): Promise<{ address: string; seen: () => string }> {
+async function tapOn(t: TestContext, node: LinksNode, newFilter = (): Filter => (bytes) => bytes) {
   const seen: Buffer[] = []
+  let connections = 0
   const tap = createServer((from) => {
     const to = connect({ host: '127.0.0.1', port: Number(node.address.split(':')[1]) })
-    for (const [one, other] of [
-      [from, to],
-      [to, from],
-    ] as const) {
-      one.on('data', (bytes: Buffer) => seen.push(bytes)).on('error', () => undefined)
-      one.pipe(other)
-    }
+    const filter = newFilter()
+    connections++
+    for (const one of [from, to]) one.on('data', (bytes: Buffer) => seen.push(bytes)).on('error', () => undefined)
+    to.pipe(from)
+    from
+      .on('close', () => to.end())
+      .on('data', (bytes: Buffer) => {
+        const passed = filter(bytes)
+        if (passed === undefined) from.destroy()
+        else to.write(passed)
+      })
   })
   tap.listen(0, '127.0.0.1')
   await once(tap, 'listening')
   t.after(() => tap.close())
-  return { address: `127.0.0.1:${(tap.address() as AddressInfo).port}`, seen: () => Buffer.concat(seen).toString('latin1') }
+  const address = `127.0.0.1:${(tap.address() as AddressInfo).port}`
+  return { address, seen: () => Buffer.concat(seen).toString('latin1'), connections: () => connections }
 }
 
-test('messages between members arrive intact, and cannot be read on the way', async (t) => {
-  const [a, b] = [await open(t, 'member-a'), await open(t, 'member-b')]
-  const tap = await tapOn(t, b)
-  const link = await a.links.dial(tap.address, 'member-b')
-  assert.deepEqual([link.peer?.identity.name, link.peer?.identity.role], ['member-b', 'node'])
-  const secret = Buffer.alloc(70_000, 'what nobody else may read ')
-  let sent = 0
-  for (let i = 0; i < 200; i++) {
-    await until('there is room', () => link.hasRoom())
-    link.sendData(SWARM, i, 1, new Payload(secret))
-    sent += secret.length
+/** A firewall that lets only TLS records through (RFC 8446 §5.1). */
+function onlyTlsRecords(): Filter {
+  let rest = Buffer.alloc(0)
+  return (bytes) => {
+    rest = Buffer.concat([rest, bytes])
+    while (rest.length >= 5 && rest[1] === 3 && rest.length >= 5 + rest.readUInt16BE(3)) rest = rest.subarray(5 + rest.readUInt16BE(3))
+    return rest.length > 0 && (rest[0]! < 20 || rest[0]! > 23) ? undefined : bytes
   }
-  await until('all is there', () => b.receivedBytes === sent)
-  b.last!.send(SWARM, { type: 'have', ranges: [0, 5] })
-  await until('the answer is there', () => a.messages.length > 0)
-  const seen = tap.seen()
-  assert.ok(seen.length > sent)
-  assert.doesNotMatch(seen, /member-[ab]|nobody else/)
+}
+
+for (const isInTls of [true, false]) {
+  const [mode, options] = isInTls ? ['in TLS', {}] : ['after leaving TLS', { skip }]
+
+  test(`${mode}, messages between members arrive intact, and cannot be read on the way`, options, async (t) => {
+    const [a, b] = [await open(t, 'member-a'), await open(t, 'member-b')]
+    if (isInTls) keepInTls(a)
+    const tap = await tapOn(t, b)
+    const link = await a.links.dial(tap.address, 'member-b')
+    assert.deepEqual([link.peer?.identity.name, link.peer?.identity.role], ['member-b', 'node'])
+    assert.equal(link.socket instanceof TLSSocket, isInTls)
+    const secret = Buffer.alloc(70_000, 'what nobody else may read ')
+    let sent = 0
+    for (let i = 0; i < 200; i++) {
+      await until('there is room', () => link.hasRoom())
+      link.sendData(SWARM, i, 1, new Payload(secret))
+      sent += secret.length
+    }
+    await until('all is there', () => b.receivedBytes === sent)
+    b.last!.send(SWARM, { type: 'have', ranges: [0, 5] })
+    await until('the answer is there', () => a.messages.length > 0)
+    const seen = tap.seen()
+    assert.ok(seen.length > sent)
+    assert.doesNotMatch(seen, /member-[ab]|nobody else/)
+  })
+
+  test(`${mode}, a link that is held reads nothing, and all of it afterwards`, options, async (t) => {
+    const [a, b] = [await open(t, 'a'), await open(t, 'b')]
+    if (isInTls) keepInTls(a)
+    const link = await a.links.dial(b.address, 'b')
+    await until('b knows it', () => b.last !== undefined)
+    const release = b.last!.hold()
+    let sent = 0
+    for (; link.hasRoom(); sent += 32_000) link.sendData(SWARM, sent, 1, new Payload(Buffer.alloc(32_000)))
+    await new Promise((resolve) => setTimeout(resolve, 50))
+    assert.equal(b.receivedBytes, 0)
+    release()
+    await until('all is there', () => b.receivedBytes === sent)
+  })
+}
+
+test('a changed byte ends a link that has left TLS, and its frame is not delivered', { skip }, async (t) => {
+  const [a, b] = [await open(t, 'a'), await open(t, 'b')]
+  let isChanging = false
+  const change: Filter = (bytes) => (isChanging && bytes.length > 1000 ? Buffer.from(bytes).fill(bytes[500]! ^ 1, 500, 501) : bytes)
+  const link = await a.links.dial((await tapOn(t, b, () => change)).address, 'b')
+  await link.answers()
+  isChanging = true
+  link.sendData(SWARM, 0, 1, new Payload(Buffer.alloc(2000)))
+  await until('the link has ended', () => a.closed.length + b.closed.length === 2)
+  assert.match(a.closed[0]!, /it sent a frame that fails authentication/)
+  assert.equal(b.receivedBytes, 0)
 })
 
-test('a link that is held reads nothing, and all of it afterwards', async (t) => {
+test('behind a firewall that insists on TLS records, the first dial succeeds and later ones stay in TLS', { skip }, async (t) => {
   const [a, b] = [await open(t, 'a'), await open(t, 'b')]
-  const link = await a.links.dial(b.address, 'b')
-  await until('b knows it', () => b.last !== undefined)
-  const release = b.last!.hold()
-  let sent = 0
-  for (; link.hasRoom(); sent += 32_000) link.sendData(SWARM, sent, 1, new Payload(Buffer.alloc(32_000)))
-  await new Promise((resolve) => setTimeout(resolve, 50))
-  assert.equal(b.receivedBytes, 0)
-  release()
-  await until('all is there', () => b.receivedBytes === sent)
+  const tap = await tapOn(t, b, onlyTlsRecords)
+  for (const connections of [2, 3]) {
+    const link = await a.links.dial(tap.address, 'b')
+    assert.deepEqual([link.socket instanceof TLSSocket, await link.answers(), tap.connections()], [true, link, connections])
+    link.close('the test wants another one')
+    await until('it is gone', () => b.links.count === 0)
+  }
+})
+
+test('a member that is revoked while its connection leaves TLS gets no link', { skip }, async (t) => {
+  const [a, b] = [await open(t, 'a'), await open(t, 'b')]
+  const dial = a.links.seal!.dial.bind(a.links.seal)
+  const revoke = (serial: string): void => a.links.setTrust({ ...cluster.material('a'), revoked: [serial] })
+  a.links.seal!.dial = (...args) => {
+    const { socket, peer: examine } = dial(...args)
+    const peer = (): ReturnType<typeof examine> => {
+      const found = examine()
+      if (typeof found !== 'string') queueMicrotask(() => revoke(found.identity.serial))
+      return found
+    }
+    return { socket, peer }
+  }
+  await assert.rejects(a.links.dial(b.address, 'b'), unreachable(/The certificate of b was revoked/))
+  assert.equal(a.links.byName('b'), undefined)
 })
 
 test('the second connection resumes the first one’s session, and the other end is known all the same', async (t) => {
   const [a, b] = [await open(t, 'a'), await open(t, 'b')]
-  const isResumed = (link: { readonly socket: Socket }): boolean =>
-    (link.socket as unknown as { isSessionReused(): boolean }).isSessionReused()
+  const resumed: boolean[] = []
+  const dial = a.links.seal!.dial.bind(a.links.seal)
+  a.links.seal!.dial = (...args) => {
+    const dialled = dial(...args)
+    dialled.socket.once('secureConnect', () => resumed.push(dialled.socket.isSessionReused()))
+    return dialled
+  }
   const first = await a.links.dial(b.address, 'b')
-  assert.equal(isResumed(first), false)
   await first.answers()
   first.close('the test wants another one')
   await until('it is gone', () => b.links.count === 0)
   const second = await a.links.dial(b.address, 'b')
-  assert.equal(isResumed(second), true)
+  assert.deepEqual(resumed, [false, true])
   await until('b knows it', () => b.links.byName('a') !== undefined)
   assert.deepEqual([second.peer?.identity.name, b.last!.peer?.identity.name], ['b', 'a'])
 })

@@ -28,6 +28,8 @@ import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
+import { announceExit, awaitExit, canLeaveTls, exit, EXIT_PROTOCOL } from './tls-exit.ts'
+import { remember } from '../../../base/remember.ts'
 import { Visitors } from './visitors.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 
@@ -62,12 +64,14 @@ interface LinkEnds {
   readonly onClose: (link: Link, reason: string) => void
 }
 
-type OtherEnd = Pick<LinkOptions, 'meant' | 'peer' | 'lane' | 'dialParallel'>
+type OtherEnd = Pick<LinkOptions, 'meant' | 'peer' | 'lane' | 'dialParallel' | 'cipher' | 'speaksSecond'>
 
 /** The optional parts of a dial. */
 interface Dial {
   readonly onConnect?: () => void
   readonly way?: Way | undefined
+  /** If this is set, the connection may leave TLS. It is called when that happens. */
+  readonly onExit?: () => void
   /** Puts a token into the hello. If `onDetached` is set, the connection is for a lane, and the dial calls it instead of resolving. */
   readonly lane?: { readonly token: string; readonly onDetached?: (connection: DetachedConnection) => void }
 }
@@ -88,6 +92,11 @@ export class Links {
   readonly #byName: Map<string, Link> = new Map()
   readonly #byAddress: Map<string, Link> = new Map()
   readonly #dialling: Map<string, Promise<Link>> = new Map()
+  /** Addresses that were reached only in TLS. A firewall on the way to them may drop other bytes. */
+  readonly #tlsOnly: Map<string, true> = new Map()
+  #isClosed = false
+  /** The number of changes of the trust material so far. */
+  #trustChanges = 0
   readonly #machine: LinksMachine
   readonly #patience: DialPatience
   /** The rates of the last transfers, by member. */
@@ -151,6 +160,7 @@ export class Links {
   setTrust(material: TrustMaterial): void {
     assert(this.seal !== undefined, 'a node that was started with trust material')
     const hasOtherRole = this.seal.replace(material)
+    this.#trustChanges++
     this.#examine()
     // The other ends take this node's rights from the certificate that they saw in the handshake.
     if (hasOtherRole) void this.#reconnect('the node has another role now')
@@ -186,7 +196,7 @@ export class Links {
     const key = `${address} ${name ?? ''}`
     const running = this.#dialling.get(key)
     if (running !== undefined) return running
-    const dialled = this.#dial(address, name, { way })
+    const dialled = this.#dialLink(address, name, { way })
     const dialling = (known === undefined ? dialled : firstOf(known.answers(), dialled)).finally(() => this.#dialling.delete(key))
     this.#dialling.set(key, dialling)
     return dialling
@@ -206,7 +216,7 @@ export class Links {
       return { result: 'unreachable', reason: 'this node has no address yet that others could reach' }
     const known = this.#byName.get(name)
     let isConnected = false
-    const tried = this.#dial(address, name, { onConnect: () => (isConnected = true) }).then(
+    const tried = this.#dialLink(address, name, { onConnect: () => (isConnected = true) }).then(
       (link): PortAnswer => {
         if (known?.isClosed === false) link.close('the port was tried')
         return { result: 'answered', reason: '' }
@@ -248,6 +258,7 @@ export class Links {
   }
 
   close(): void {
+    this.#isClosed = true
     this.#server?.close()
     clearInterval(this.#examining)
     this.#visitors.close()
@@ -255,7 +266,21 @@ export class Links {
     this.#timer.stop()
   }
 
-  #dial(address: string, name: string | undefined, { onConnect, lane, way }: Dial = {}): Promise<Link> {
+  /** Dials a link that leaves TLS if it can. If no hello comes after that, it dials once more and stays in TLS. */
+  async #dialLink(address: string, name: string | undefined, dial: Dial): Promise<Link> {
+    if (this.seal === undefined || this.#tlsOnly.has(address) || !canLeaveTls()) return this.#dial(address, name, dial)
+    let hasExited = false
+    try {
+      return await this.#dial(address, name, { ...dial, onExit: () => (hasExited = true) })
+    } catch (error) {
+      if (!hasExited || this.#isClosed) throw error
+      const link = await this.#dial(address, name, dial)
+      remember(this.#tlsOnly, address, true, MAX_LINKS)
+      return link
+    }
+  }
+
+  #dial(address: string, name: string | undefined, { onConnect, onExit, lane, way }: Dial = {}): Promise<Link> {
     const target = parseAddress(address, 0)
     if (target === undefined) return Promise.reject(fail('member-unreachable', { address, reason: 'that is not an address' }))
     if (way === undefined && isOutboundAddress(address))
@@ -305,7 +330,7 @@ export class Links {
         return void way(abort.signal).then(link, (error: Error) => giveUp(error.message, error))
       }
       const intake: Intake = { link: undefined, onRead: this.#onRead }
-      const sealed = this.seal?.dial(target, name)
+      const sealed = this.seal?.dial(target, name, 'link', onExit !== undefined)
       const own = (socket = sealed?.socket ?? dialInto(target, intake))
       own.once('error', (error) => giveUp(explainFailure(error, 'member'), error))
       own.once('connect', () => {
@@ -315,10 +340,22 @@ export class Links {
       sealed?.socket.once('secureConnect', () => {
         const peer = sealed.peer()
         const wrong = typeof peer === 'string' ? peer : this.#otherThan(name, peer.identity)
-        if (typeof peer !== 'string' && wrong === undefined) return this.#linkSealed(sealed.socket, { ...other, peer }, ends)
-        clearTimeout(timer)
-        refuse(own, wrong!)
-        reject(fail('member-unreachable', { address, reason: wrong! }))
+        if (typeof peer === 'string' || wrong !== undefined) {
+          clearTimeout(timer)
+          refuse(own, wrong!)
+          return reject(fail('member-unreachable', { address, reason: wrong! }))
+        }
+        if (sealed.socket.alpnProtocol !== EXIT_PROTOCOL) return this.#linkSealed(sealed.socket, { ...other, peer }, ends)
+        const trustChanges = this.#trustChanges
+        const onClose = (): void => giveUp('the connection ended', new Error('it ended after the handshake'))
+        own.once('close', onClose)
+        awaitExit(sealed.socket, (isLeaving) => {
+          own.off('close', onClose)
+          if (!isLeaving) return this.#linkSealed(sealed.socket, { ...other, peer }, ends)
+          socket = this.#linkExited(sealed.socket, { ...other, peer }, ends, trustChanges)?.socket
+          if (socket === undefined) giveUp('this process has no file descriptor left')
+          else onExit!()
+        })
       })
     })
   }
@@ -350,11 +387,18 @@ export class Links {
     const visit = await this.#visitors.receive(socket, () => seal.accept(socket))
     if (visit === undefined) return
     if (typeof visit === 'string') strangers.noteRefused(from, visit)
-    else if (visit.type === 'link') this.#linkSealed(visit.socket, { peer: visit.peer }, ends)
+    else if (visit.type === 'link') await this.#acceptLink(visit, ends)
     else if (visit.type === 'join') {
       void strangers.serve(visit.socket)
       if (visit.socket.destroyed) this.#visitors.slowDown(from)
     } else this.#options.onOutbound(visit.type, visit)
+  }
+
+  async #acceptLink({ socket, peer }: Sealed, ends: LinkEnds): Promise<void> {
+    const trustChanges = this.#trustChanges
+    if (socket.alpnProtocol !== EXIT_PROTOCOL) this.#linkSealed(socket, { peer }, ends)
+    else if ((await announceExit(socket)) && !this.#isClosed) this.#linkExited(socket, { peer, speaksSecond: true }, ends, trustChanges)
+    else socket.destroy()
   }
 
   /** Ends links whose peer is no longer trusted, or whose keys have reached their limit. New links are dialled when needed. */
@@ -390,6 +434,18 @@ export class Links {
 
   #linkSealed(socket: TLSSocket, other: OtherEnd, ends: LinkEnds): void {
     sealedInto(socket, this.#link(socket, other, ends), this.#onTurn)
+  }
+
+  /**
+   * Returns undefined, and ends the connection, if the process has no descriptor left. `trustChanges` is the count from when the peer was
+   * examined: it may have been revoked since.
+   */
+  #linkExited(socket: TLSSocket, other: OtherEnd, ends: LinkEnds, trustChanges: number): Link | undefined {
+    const intake: Intake = { link: undefined, onRead: this.#onRead }
+    const exited = exit(socket, other.speaksSecond === true ? 'accepting' : 'dialling', intake)
+    intake.link = exited && this.#link(exited.socket, { ...other, cipher: exited.cipher }, ends)
+    if (trustChanges !== this.#trustChanges) this.#examine()
+    return intake.link
   }
 
   #link(socket: Socket, other: OtherEnd, ends: LinkEnds): Link {

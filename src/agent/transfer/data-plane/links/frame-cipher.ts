@@ -1,0 +1,72 @@
+/**
+ * Encrypts the frames of a link that has left TLS (docs/specs/02-swarm.md §2). Each frame is one record of `RecordCipher`:
+ *
+ *     frame = u32 body length | encrypted (u8 type | u8 0 | u16 channel | body) | tag of 16 bytes
+ *
+ * The tag covers the length too, because AES-GCM authenticates the length of its input.
+ */
+import type { Socket } from 'node:net'
+import { Slab } from '../buffers/slabs.ts'
+import { RecordCipher, TAG_BYTES } from '../lanes/record-cipher.ts'
+
+/** The first bytes of a frame, which stay readable. */
+const LENGTH_BYTES = 4
+
+/** One end of a link. It must be freed. */
+export class FrameCipher {
+  readonly #sender: RecordCipher
+  readonly #receiver: RecordCipher
+  /** Holds the encrypted runs that the kernel has not taken yet. A link without any has no slab. */
+  #slab: Slab | undefined
+  #usedBytes = 0
+
+  constructor(sendingKey: Uint8Array, receivingKey: Uint8Array) {
+    this.#sender = new RecordCipher(sendingKey, 'sender')
+    this.#receiver = new RecordCipher(receivingKey, 'receiver')
+  }
+
+  /** Returns the next frame in its encrypted form. */
+  seal(frame: Uint8Array): Uint8Array {
+    return this.#sealInto(Buffer.allocUnsafe(frame.length + TAG_BYTES), frame)
+  }
+
+  /** Encrypts and writes the next frame, which comes in two parts. `onWritten` is called once the kernel has it, or the socket has ended. */
+  write(socket: Socket, head: Uint8Array, payload: Uint8Array, onWritten: () => void): void {
+    const bytes = head.length + payload.length + TAG_BYTES
+    const slab = this.#slabFor(bytes)
+    const target = slab.buffer.subarray(this.#usedBytes, (this.#usedBytes += bytes))
+    slab.retain()
+    socket.write(this.#sealInto(target, head, payload), () => {
+      slab.release()
+      if (slab === this.#slab && slab.isExclusive) this.#dropSlab()
+      onWritten()
+    })
+  }
+
+  /** Decrypts the next frame in place. `frame` ends with its tag. If this returns false, the bytes were changed and must not be used. */
+  open(frame: Uint8Array): boolean {
+    return this.#receiver.open(frame.subarray(LENGTH_BYTES))
+  }
+
+  free(): void {
+    this.#sender.free()
+    this.#receiver.free()
+  }
+
+  #sealInto(target: Uint8Array, head: Uint8Array, rest?: Uint8Array): Uint8Array {
+    for (let at = 0; at < LENGTH_BYTES; at++) target[at] = head[at]!
+    this.#sender.seal(head.subarray(LENGTH_BYTES), target.subarray(LENGTH_BYTES), rest)
+    return target
+  }
+
+  #slabFor(bytes: number): Slab {
+    if (this.#slab !== undefined && this.#usedBytes + bytes > this.#slab.buffer.length) this.#dropSlab()
+    return (this.#slab ??= Slab.take(bytes))
+  }
+
+  #dropSlab(): void {
+    this.#slab!.release()
+    this.#slab = undefined
+    this.#usedBytes = 0
+  }
+}
