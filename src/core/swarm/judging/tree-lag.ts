@@ -28,7 +28,7 @@ const MAX_RECENT_MS = 60_000
 const FAST_RATE = 6000
 /** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
 const SHORT_WAIT_MS = 4
-const STARVED_WAIT_MS = 100
+const STARVED_WAIT_MS = 25
 /**
  * A shortage of CPU still counts for this long after it was seen, because the origin finishes sending before the last peers have
  * everything.
