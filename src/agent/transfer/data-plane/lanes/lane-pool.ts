@@ -4,6 +4,7 @@
  *
  * Lanes call the disk synchronously. One that stays in such a call or in a loop is ended by its watch, and its transfers fail.
  */
+import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import { BusyInterval } from '../../../base/time/busy-interval.ts'
 import type { Clock } from '../../../base/time/clock.ts'
@@ -12,6 +13,7 @@ import { WorkerThread } from '../../../base/threads/worker-thread.ts'
 import { threadTimes } from '../meters/cpu-times.ts'
 import type { ThreadTimes } from '../meters/transfer-facts.ts'
 import type { Lane } from './thread/lane.ts'
+import { writeTurnsFor } from './thread/write-turns.ts'
 import { mountNote } from '../../../base/errno.ts'
 
 export type LaneThread = WorkerThread<Lane>
@@ -62,6 +64,7 @@ const YOUNG_MB = 2
 
 export class LanePool {
   readonly #options: LanePoolOptions
+  readonly #writeTurns: SharedArrayBuffer | undefined = writeTurnsFor(availableParallelism())
   #entries: Entry[] = []
   #threads = 0
   #isClosed = false
@@ -141,7 +144,7 @@ export class LanePool {
       throw laneFailure(error)
     }
     const { stallTimeoutMs, timeouts: clock } = this.#options
-    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: undefined, watch: { stallTimeoutMs, clock } })
+    const thread = new WorkerThread<Lane>(worker, { name: 'lane', settings: this.#writeTurns, watch: { stallTimeoutMs, clock } })
     this.#threads++
     void thread.exited.then(() => this.#threads--)
     const entry: Entry = {

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { fastDirectory, randomBytes } from '../../../store/testing/store-fixture.ts'
 import { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { LaneFiles } from './lane-files.ts'
+import { WriteTurns, writeTurnsFor } from './write-turns.ts'
 
 const MIB = 1024 * 1024
 const files = new LaneFiles(new LifeSigns())
@@ -42,4 +43,19 @@ test('a full disk is named as such', () => {
   const fd = openSync('/dev/full', 'w')
   assert.throws(() => files.write({ fd, path: 'data', hasHoles: false }, Buffer.alloc(1), 0), { code: 'no-space' })
   closeSync(fd)
+})
+
+test('a turn that an ended lane still holds, or a write that fails, keeps no later write from its file', (t) => {
+  const memory = writeTurnsFor(2)!
+  const inTurns = new LaneFiles(new LifeSigns(), new WriteTurns(memory))
+  const isFree = (): boolean => new Int32Array(memory).every((lock) => lock === 0)
+  const path = join(fastDirectory(t), 'data')
+  const fd = openSync(path, 'w')
+  new WriteTurns(memory).begin(fd)
+  assert.equal(isFree(), false)
+  inTurns.write({ fd, path, hasHoles: false }, Buffer.from('abc'), 0)
+  closeSync(fd)
+  assert.deepEqual([readFileSync(path, 'utf8'), isFree()], ['abc', true])
+  assert.throws(() => inTurns.write({ fd, path, hasHoles: false }, Buffer.from('abc'), 0))
+  assert.equal(isFree(), true)
 })

@@ -7,11 +7,14 @@ import { fail } from '../../../../base/errors.ts'
 import { READ_FLAGS, type FileRange, type WritableFile } from '../../../store/disk/file-ranges.ts'
 import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { rangesWithin } from '../cut-plan.ts'
+import type { WriteTurns } from './write-turns.ts'
 
 export class LaneFiles {
   readonly #disk: LifeSigns
+  readonly #turns: WriteTurns | undefined
 
-  constructor(disk: LifeSigns) {
+  constructor(disk: LifeSigns, turns?: WriteTurns) {
+    this.#turns = turns
     this.#disk = disk
   }
 
@@ -23,6 +26,7 @@ export class LaneFiles {
 
   /** Writes to the store's file, and leaves zeros as holes where the file has them. Errors: those of the data directory. */
   write({ fd, path, hasHoles }: WritableFile, bytes: Uint8Array, position: number): void {
+    this.#turns?.begin(fd)
     try {
       for (const stretch of hasHoles ? withoutZeros([bytes], position) : [{ position, parts: [bytes] }]) {
         let at = stretch.position
@@ -34,6 +38,8 @@ export class LaneFiles {
       }
     } catch (error) {
       throw fromErrno(error, { doing: 'data-dir', path })
+    } finally {
+      this.#turns?.end(fd)
     }
   }
 

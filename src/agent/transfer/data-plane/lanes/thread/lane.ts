@@ -19,6 +19,7 @@ import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
 import { SharedEntries } from '../shared-entries.ts'
 import { LaneContent, type LaneRole, type LaneTools } from './lane-content.ts'
 import { LaneFiles } from './lane-files.ts'
+import { WriteTurns } from './write-turns.ts'
 import { readLanePiece, type LanePiece } from './lane-piece.ts'
 import { RunBuffers } from './run-buffers.ts'
 import { RunReceiver, type RunReport } from './run-receiver.ts'
@@ -40,8 +41,8 @@ export class Lane {
   readonly #cutters: Map<number, BlockCutter> = new Map()
   readonly #digests: Map<number, DigestCheck> = new Map()
 
-  constructor(disk: LifeSigns) {
-    this.#tools = { files: new LaneFiles(disk), buffers: new RunBuffers() }
+  constructor(disk: LifeSigns, writeTurns: SharedArrayBuffer | undefined) {
+    this.#tools = { files: new LaneFiles(disk, writeTurns && new WriteTurns(writeTurns)), buffers: new RunBuffers() }
     this.#watched = (path, work) => disk.call(path, work)
     this.batches = new FileBatches(this.#watched)
   }

@@ -2,4 +2,4 @@
 import { serveThread } from '../../../../base/threads/serve-thread.ts'
 import { Lane } from './lane.ts'
 
-serveThread((_settings, _owner, signs) => new Lane(signs))
+serveThread((writeTurns: SharedArrayBuffer | undefined, _owner, signs) => new Lane(signs, writeTurns))
