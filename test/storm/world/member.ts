@@ -97,7 +97,8 @@ export class Member {
       this.#recorder.note(EVERYBODY, `${this.name} refuses to start, and its operator restores ${named}`)
       this.expectEnd(logged)
       this.backups.delete(named)
-      writeFileSync(named, bytes!, { mode: 0o600 })
+      // Unless it is synced, a later power cut would empty it again.
+      writeFileSync(named, bytes!, { mode: 0o600, flush: true })
       return await this.start()
     }
     if (addresses === undefined) throw new Error(`${this.name} does not start`, { cause: failure })
