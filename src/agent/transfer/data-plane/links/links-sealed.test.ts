@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo } from 'node:net'
+import { pipeline } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import test, { type TestContext } from 'node:test'
 import { connect as connectSealed, TLSSocket } from 'node:tls'
 import { isPolycastError } from '../../../base/errors.ts'
@@ -112,6 +114,23 @@ for (const isInTls of [true, false]) {
     await until('all is there', () => b.receivedBytes === sent)
   })
 }
+
+test('a link leaves TLS at its first dial, although the end of the handshake comes in small pieces', { skip }, async (t) => {
+  const [a, b] = [await open(t, 'a'), await open(t, 'b')]
+  const proxy = createServer({ noDelay: true }, (from) => {
+    const to = connect({ host: '127.0.0.1', port: Number(b.address.split(':')[1]) })
+    const trickle = async function* (): AsyncGenerator<Buffer> {
+      for await (const bytes of to as AsyncIterable<Buffer>)
+        for (let at = 0; at < bytes.length; at += 100) yield await sleep(1, bytes.subarray(at, at + 100))
+    }
+    from.pipe(to)
+    pipeline(trickle, from, () => undefined)
+  }).listen(0, '127.0.0.1')
+  await once(proxy, 'listening')
+  t.after(() => proxy.close())
+  const link = await a.links.dial(`127.0.0.1:${(proxy.address() as AddressInfo).port}`, 'b')
+  assert.deepEqual([link.socket instanceof TLSSocket, await link.answers()], [false, link])
+})
 
 test('a changed byte ends a link that has left TLS, and its frame is not delivered', { skip }, async (t) => {
   const [a, b] = [await open(t, 'a'), await open(t, 'b')]

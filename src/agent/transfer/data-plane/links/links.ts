@@ -85,6 +85,8 @@ const EXAMINE_EVERY_MS = 60_000
 const MAX_SEALED_BYTES = 2 ** 38
 /** How many members are dialled at once after this node's address has changed. */
 const REDIALS = 32
+/** How long an address is dialled only in TLS. It is not for good, because the cause may have been a restart. */
+const TLS_ONLY_MS = 3_600_000
 
 export class Links {
   readonly #options: LinksOptions
@@ -92,8 +94,10 @@ export class Links {
   readonly #byName: Map<string, Link> = new Map()
   readonly #byAddress: Map<string, Link> = new Map()
   readonly #dialling: Map<string, Promise<Link>> = new Map()
-  /** Addresses that were reached only in TLS. A firewall on the way to them may drop other bytes. */
-  readonly #tlsOnly: Map<string, true> = new Map()
+  /** Addresses that were reached only in TLS, and when. A firewall on the way to them may drop other bytes. */
+  readonly #tlsOnly: Map<string, number> = new Map()
+  /** The accepted connections that are leaving TLS. They are neither visitors nor links. */
+  #exits = 0
   #isClosed = false
   /** The number of changes of the trust material so far. */
   #trustChanges = 0
@@ -145,7 +149,7 @@ export class Links {
     for (const link of links) link.expectClose()
     // The call fails if the link is closed as requested, or if the other end is an older agent.
     await Promise.allSettled(links.map((link) => ask(link, link.receivedFrames)))
-    return this.#all.size + this.#visitors.size + this.#dialling.size === 0
+    return this.#all.size + this.#visitors.size + this.#exits + this.#dialling.size === 0
   }
 
   /**
@@ -216,7 +220,8 @@ export class Links {
       return { result: 'unreachable', reason: 'this node has no address yet that others could reach' }
     const known = this.#byName.get(name)
     let isConnected = false
-    const tried = this.#dialLink(address, name, { onConnect: () => (isConnected = true) }).then(
+    // The connection stays in TLS, since there is no time for a second dial.
+    const tried = this.#dial(address, name, { onConnect: () => (isConnected = true) }).then(
       (link): PortAnswer => {
         if (known?.isClosed === false) link.close('the port was tried')
         return { result: 'answered', reason: '' }
@@ -268,14 +273,15 @@ export class Links {
 
   /** Dials a link that leaves TLS if it can. If no hello comes after that, it dials once more and stays in TLS. */
   async #dialLink(address: string, name: string | undefined, dial: Dial): Promise<Link> {
-    if (this.seal === undefined || this.#tlsOnly.has(address) || !canLeaveTls()) return this.#dial(address, name, dial)
+    const isTlsOnly = this.#options.now() - (this.#tlsOnly.get(address) ?? -Infinity) < TLS_ONLY_MS
+    if (this.seal === undefined || isTlsOnly || !canLeaveTls()) return this.#dial(address, name, dial)
     let hasExited = false
     try {
       return await this.#dial(address, name, { ...dial, onExit: () => (hasExited = true) })
     } catch (error) {
       if (!hasExited || this.#isClosed) throw error
       const link = await this.#dial(address, name, dial)
-      remember(this.#tlsOnly, address, true, MAX_LINKS)
+      remember(this.#tlsOnly, address, this.#options.now(), MAX_LINKS)
       return link
     }
   }
@@ -395,9 +401,12 @@ export class Links {
   }
 
   async #acceptLink({ socket, peer }: Sealed, ends: LinkEnds): Promise<void> {
+    if (socket.alpnProtocol !== EXIT_PROTOCOL) return this.#linkSealed(socket, { peer }, ends)
     const trustChanges = this.#trustChanges
-    if (socket.alpnProtocol !== EXIT_PROTOCOL) this.#linkSealed(socket, { peer }, ends)
-    else if ((await announceExit(socket)) && !this.#isClosed) this.#linkExited(socket, { peer, speaksSecond: true }, ends, trustChanges)
+    this.#exits++
+    const isAnnounced = await announceExit(socket)
+    this.#exits--
+    if (isAnnounced && !this.#isClosed) this.#linkExited(socket, { peer, speaksSecond: true }, ends, trustChanges)
     else socket.destroy()
   }
 

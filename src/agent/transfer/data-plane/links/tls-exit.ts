@@ -6,6 +6,7 @@
  * and says so with one byte. The dialling end answers with its hello, and the accepting end is silent until that has come.
  */
 import { Socket, type SocketConstructorOpts } from 'node:net'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { TLSSocket } from 'node:tls'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
@@ -39,9 +40,11 @@ export function isWorthLeavingTls(accepted: Socket): boolean {
 }
 
 /** The accepting end's step. Resolves with false if the connection has ended. `exit` follows. */
-export function announceExit(socket: TLSSocket): Promise<boolean> {
+export async function announceExit(socket: TLSSocket): Promise<boolean> {
   // `pause` would only stop the stream, and let TLS read on. `readStop` is undocumented, but the same in all versions of Node.
   ;(socket as unknown as { _handle: { readStop(): void } | null })._handle?.readStop()
+  // The handshake's callback is still running, and OpenSSL writes its session tickets after it. They must come before the last byte.
+  await nextTurn()
   return new Promise((resolve) => socket.write(Uint8Array.of(LEAVING), (error) => resolve(!error && !socket.destroyed)))
 }
 
