@@ -1,6 +1,6 @@
 /** Topics while agents are killed, disks fill up, logs get lost and clocks jump. */
 import assert from 'node:assert/strict'
-import { cp, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -54,6 +54,28 @@ test('two agents', async (all) => {
       assert.deepEqual(told, ['1 saved', '2 lost', 'reset', '2 restored', '3 lost again', 'reset', '3 put back', 'reset', '1 anew'])
     },
   )
+
+  await all.test('when the disk shortens an open part after kill -9, the subscribers are told, and get the next message', async (t) => {
+    for (const name of ['data', 'manifest']) {
+      const { lines } = await subscribe(t, b, name)
+      for (const payload of ['one', 'two', 'three']) await publish(a, name, payload)
+      await until('all arrive', () => messagesIn(lines).length === 3)
+      await a.end('SIGKILL')
+      const contents = path.join(a.dataDirectory, 'contents')
+      for (const id of await readdir(contents)) {
+        const file = path.join(contents, id, name)
+        await truncate(file, Math.floor((await stat(file)).size / 2))
+      }
+      await a.start()
+      await publish(a, name, 'next')
+      await until('the next one arrives', () => messagesIn(lines).at(-1)?.payload === 'next')
+      assert.deepEqual(
+        missedIn(lines).map(({ reason }) => reason),
+        ['reset'],
+      )
+      await shell(t, a, `polycast topic rm ${name}`)
+    }
+  })
 
   await all.test('kill -9 of the publisher, and of the agent of a subscriber: each message that was confirmed comes, once', async (t) => {
     const running = await listening(t, b, 'K --json --as reader')

@@ -24,7 +24,7 @@ import { HeldCopies, type HeldFiles } from './held-copies.ts'
 import { KeptTable } from './kept-table.ts'
 import { isCopied, markAsOriginal } from './original-mark.ts'
 import { OwnChain } from './own-chain.ts'
-import { newRecord, recover, type ChainRecord, type OwnHost } from './own-parts.ts'
+import { newRecord, noteWritten, recover, type ChainRecord, type OwnHost } from './own-parts.ts'
 import { PendingClears, type Pending } from './pending-clears.ts'
 import { Replica } from './replica.ts'
 import { Retained } from './retained-values.ts'
@@ -90,6 +90,7 @@ export class Chains {
   /** Takes up the chains that this node published before its start. Errors: data-dir-unusable. */
   static async open(options: ChainsOptions): Promise<Chains> {
     const records = await KeptTable.open<ChainRecord>(join(options.dataDirectory, 'chains', 'own'), LONG_RECORDS_BYTES)
+    const written = await KeptTable.open<number>(join(options.dataDirectory, 'chains', 'written'), LONG_RECORDS_BYTES)
     const clears = await KeptTable.open<Pending>(join(options.dataDirectory, 'chains', 'clears'))
     const space = new ValueSpace(options.live)
     const valueFiles: OwnHost['valueFiles'] = new ValueFiles(join(options.dataDirectory, 'chains', 'values'), space)
@@ -100,6 +101,7 @@ export class Chains {
     const host: OwnHost = {
       ...options,
       records,
+      written,
       valueFiles,
       heldBytes: (epoch) => heldFiles.bytesOf(epoch),
       home,
@@ -108,6 +110,8 @@ export class Chains {
       budget: new WindowBudget(),
     }
     const found = [...records.values.values()]
+    const epochs = new Set(found.map(({ epoch }) => epoch))
+    for (const epoch of [...written.values.keys()]) if (!epochs.has(epoch)) noteWritten(host, epoch, undefined)
     const mark = join(options.dataDirectory, 'chains', 'original')
     // A record from before a damage is as outdated as one from a copy, and its numbers may have been used since.
     const isCopy = records.hasLostRecords || (await isCopied(mark))
@@ -242,7 +246,7 @@ export class Chains {
     this.#sweeping.stop()
     for (const chain of this.#all.values()) if (chain instanceof Replica) chain.close()
     await Promise.all([...this.#own.values()].map((chain) => chain.close(false)))
-    await Promise.all([this.host.records.close(), this.#held.close(), this.#pending.close()])
+    await Promise.all([this.host.records.close(), this.host.written.close(), this.#held.close(), this.#pending.close()])
   }
 
   #begin(record: ChainRecord): OwnChain {

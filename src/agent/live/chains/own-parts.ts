@@ -43,6 +43,11 @@ export interface ChainRecord extends Named {
 
 export interface OwnHost extends ChainHost {
   readonly records: KeptTable<ChainRecord>
+  /**
+   * The number of batches that each chain has written, by epoch. It is never synced or awaited. After a crash of the agent, it reveals a
+   * part that the disk has shortened or changed.
+   */
+  readonly written: KeptTable<number>
   readonly valueFiles: ValueFiles<Pick<ChainRecord, 'bornAt'>>
   /** Differs after each boot of the machine; empty where that is not known. */
   readonly boot: string
@@ -77,6 +82,7 @@ export async function recover(host: OwnHost, record: ChainRecord, isCopy: boolea
     record.tip = laterTip(record.tip, tipAfter(last))
   }
   record.parts = record.parts.filter(({ count }) => count > 0)
+  isWhole &&= record.tip.number >= (host.written.values.get(record.epoch) ?? 0)
   if (!isWhole) Object.assign(record, { before: { epoch: record.epoch, seq: record.tip.seq }, epoch: newEpoch(host, record) })
   if (record.savedBatches !== undefined) record.savedBatches = Math.min(record.savedBatches, record.tip.number)
   Object.assign(record, { boot: host.boot, home: host.home })
@@ -143,6 +149,7 @@ export class OwnParts {
       part.endedAt = batch.time
       this.record.tip = laterTip(this.record.tip, tipAfter(batch))
     }
+    noteWritten(this.#host, this.record.epoch, this.record.tip.number)
   }
 
   /** Begins the swarms of the open parts. */
@@ -187,6 +194,7 @@ export class OwnParts {
     for (const { id } of this.record.parts.splice(0)) await this.#host.live.remove(id)
     if (this.record.kind === 'topic') await this.#host.valueFiles.remove(this.record.epoch)
     await this.#host.records.set(keyOf(this.record), undefined)
+    noteWritten(this.#host, this.record.epoch, undefined)
   }
 
   get #retention(): Retention {
@@ -224,6 +232,12 @@ export class OwnParts {
   #save(): Promise<void> {
     return this.#host.records.set(keyOf(this.record), this.record)
   }
+}
+
+/** Sets or removes an entry of `written`. */
+export function noteWritten({ written }: OwnHost, epoch: string, batches: number | undefined): void {
+  // A missing entry only weakens a check. The write of a part or a record reports the same trouble with the disk.
+  written.set(epoch, batches).catch(() => undefined)
 }
 
 function newEpoch({ calls }: OwnHost, named: Named): string {
