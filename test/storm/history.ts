@@ -138,6 +138,8 @@ export interface Outcome {
   /** Left out if the member is done. */
   readonly error?: Failure | undefined
   readonly multicastBytes?: number | undefined
+  /** The storm has seen the files at the destination, and no agent has reported them. They may not be synced yet. */
+  readonly isOnlySeen?: true
 }
 
 export interface Result {

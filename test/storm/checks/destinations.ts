@@ -5,6 +5,8 @@ import type { Violation } from './violation.ts'
 
 type Version = SourceFacts['versions'][number]
 
+/** An agent has synced its files this long after it has renamed them. */
+const SYNC_MS = 5000
 const CHECK_OF = { receipt: 'done', meanwhile: 'whole', end: 'last' } as const
 
 export function checkDestinations(history: History): Violation[] {
@@ -31,8 +33,12 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
   const { at, member, occasion } = sighting
   // The files at a shared destination are there for all as soon as one member has written them.
   const writers = sighting.isShared === true ? namesOf(history) : [member]
-  const isDone = (receipt: Outcome | undefined): boolean => receipt !== undefined && receipt.error === undefined && receipt.at <= at
-  const done = orders.filter(({ receipts }) => writers.some((name) => isDone(receipts[name])))
+  const isDone = (name: string, receipt: Outcome | undefined): boolean =>
+    receipt !== undefined &&
+    receipt.error === undefined &&
+    receipt.at <= at &&
+    (occasion === 'end' || !mayBeUnsynced(history, name, receipt))
+  const done = orders.filter(({ receipts }) => writers.some((name) => isDone(name, receipts[name])))
   const due = orders
     .filter((order) => order.from <= at && !done.some((other) => isBefore(order, other)))
     .filter((order) => !(occasion === 'end' && writers.every((name) => isCalledOff(history, order, name))))
@@ -60,6 +66,12 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
 
   const mustBeOne = (sighting.isRelease || occasion === 'end') && Object.keys(files).length > 0 && edits.length === 0
   return mustBeOne && versionIn(due, files) === undefined ? `a mix: ${Object.keys(files).map(describe).join(', ')}` : undefined
+}
+
+/** Whether a member's disk went down just after the storm had seen files that the agent had not reported yet. */
+function mayBeUnsynced({ faults }: History, member: string, { at, isOnlySeen }: Outcome): boolean {
+  const losses = faults.filter((fault) => fault.at === member && (fault.kind === 'power-cut' || fault.kind === 'broken-disk'))
+  return isOnlySeen === true && losses.some(({ from }) => Math.abs(from - at) < SYNC_MS)
 }
 
 /**

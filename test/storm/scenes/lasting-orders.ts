@@ -138,7 +138,7 @@ export async function catchUp(
       { check: 'catch-up', subject: place.name, what: `${member.name} gets ${name}`, parties, progress },
       () => hasIt() || isMeddled(),
     )
-    if (hasIt()) order.receipts[member.name] ??= { at: recorder.now() }
+    if (hasIt()) order.receipts[member.name] ??= { at: recorder.now(), isOnlySeen: true }
   })
   await Promise.all(waits)
 }
