@@ -71,7 +71,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'disk-error': [brokenDisk],
   'thread-stuck': [hungDisk],
   'disk-stalled': [hungDisk],
-  'content-damaged': [brokenDisk, damagedStore, noHolder],
+  'content-damaged': [brokenDisk, damagedStore, damagedWhileRead, noHolder],
   'release-history-unreadable': [brokenDisk],
   'release-missing': [overtakenOnSharedDisk],
   'path-changed': [spoiledSource],
@@ -181,6 +181,13 @@ function badDisk(kind: Fault['kind'], { history, order, member, span }: Failed):
 /** A store that is damaged during an order excuses its own member. An earlier damage has to heal. */
 function damagedStore({ history, member, span }: Failed): string | undefined {
   return isDamaged(history, member, STORE_FILES, span) ? 'a damaged store' : undefined
+}
+
+/** The reading of a source fails on the origin's own machine, if the store there is damaged before the order has been accepted. */
+function damagedWhileRead({ history, order }: Failed): string | undefined {
+  const hasFailedAtOrigin = order.result?.error?.code === 'content-damaged' && order.acceptedAt !== undefined
+  const isHit = hasFailedAtOrigin && isDamaged(history, order.at, STORE_FILES, { from: order.from, to: order.acceptedAt! })
+  return isHit ? "damage to the origin's store while it read the source" : undefined
 }
 
 /** A node that starts with a damaged ledger drops its open orders. */
