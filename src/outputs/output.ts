@@ -150,7 +150,7 @@ class Output {
       const isDoubted = this.#lock.hasWaited || (this.#lock.mayHaveMissed && staged === undefined)
       if (isDoubted || !(await isCurrent(job, plan))) return undefined
     }
-    const awaySince = hasChanges(job, plan) ? await this.#lock.awaySince() : undefined
+    const awaySince = hasChanges(job, plan) ? await this.#lock.awaySince(job.old === undefined) : undefined
     if (awaySince !== undefined && meetsOthersFiles(job, plan, awaySince)) throw overtaken(shownPath(job, ''))
     if (hasChanges(job, plan)) job.warnings.push(...(await warningsOfChanges(job, plan.steps)))
     try {

@@ -7,6 +7,7 @@ import { clearLock, DestinationLock, LockLost, lockNameOf, lockOwnerOf, type Loc
 import type { LockTimes } from './lock-holders.ts'
 import { OutputLock } from './output-lock.ts'
 import { Directory } from '../disk/directory.ts'
+import { ownMounts, type Mount } from '../mounts/mount-table.ts'
 import { writeOutput } from '../output.ts'
 import { outputTurns } from '../locks/place-turns.ts'
 import type { Placing } from '../placing.ts'
@@ -160,6 +161,27 @@ test('a member that resumes after a power cut replaces a file that is older than
   await assert.rejects(resume(fs.statSync(site).ctimeMs - 1), (error) => /while this one was away/.test(JSON.stringify(error)))
   await resume(fs.statSync(site).ctimeMs + 60_000)
   assert.equal(fs.readFileSync(site, 'utf8'), 'v2')
+})
+
+test('a member that resumes without having held the lock spares a newer file on a file server, and not on its own disk', async (context) => {
+  const { site, members } = makeMembers(context)
+  const { writer, host } = members[0]!
+  const resume = (resumedFrom: number) =>
+    writeOutput(new SampleSource(Buffer.from('v2')), site, { overwrite: true, writer, resumedFrom }, host)
+  const since = Date.now() - 60_000
+  fs.writeFileSync(site, 'edited')
+  await resume(since)
+  assert.equal(fs.readFileSync(site, 'utf8'), 'v2')
+
+  const point = fs.realpathSync(join(site, '..'))
+  const mounts = ownMounts(0) as Map<string, Mount>
+  mounts.set(point, { device: '0:999', root: '/', point, type: 'nfs4' })
+  context.after(() => mounts.delete(point))
+  fs.writeFileSync(site, 'newer')
+  await assert.rejects(resume(since), (error) => /while this one was away/.test(JSON.stringify(error)))
+  assert.equal(fs.readFileSync(site, 'utf8'), 'newer')
+  await resume(Date.now() + 60_000)
+  assert.equal(fs.readFileSync(site, 'utf8'), 'v2', 'a file from before the order is replaced')
 })
 
 test('a replaced directory is removed even if a waiting member creates its lock in it meanwhile', async (context) => {

@@ -7,6 +7,7 @@ import { DestinationLock, lockNameOf } from './destination-lock.ts'
 import { Directory } from '../disk/directory.ts'
 import { isSame, lookAt, type Look } from '../disk/look.ts'
 import type { OutputHost } from '../job.ts'
+import { blockingMountOf, isRemote } from '../mounts/mount-table.ts'
 import type { Destination, OutputOptions } from '../open-job.ts'
 
 export class OutputLock {
@@ -66,18 +67,23 @@ export class OutputLock {
   /**
    * Undefined unless this member was dead or frozen while the others went on without it. They may then have written a newer version since
    * the returned time, in milliseconds by the file system's clock. A power cut can make a lock look lost that was released or never made.
+   *
+   * A member that held no lock cannot know of others. So on a file server every resumed order counts, if its time is known and its files
+   * are replaced `oneByOne`. A directory that is replaced whole has no time to compare.
    */
-  async awaySince(): Promise<number | undefined> {
+  async awaySince(oneByOne: boolean): Promise<number | undefined> {
     const { writer, resumedFrom } = this.#options
     if (this.#wasAway) return 0
     if (writer === undefined || resumedFrom === undefined) return undefined
     const { parent, name } = this.#place
     const lost = (await this.#host.lostLocks?.()) ?? new Set()
     const locks = [lockNameOf(name), join(name, lockNameOf(''))]
-    if (!locks.some((lock) => lost.has(join(parent.real, lock, writer.id)))) return undefined
+    const hasLostLock = locks.some((lock) => lost.has(join(parent.real, lock, writer.id)))
+    if (!hasLostLock && !(oneByOne && resumedFrom > 0 && isRemote(blockingMountOf(join(parent.real, name))))) return undefined
     // A file server's clock may be behind. The lock was changed a moment ago, so its ctime tells by how much at most.
     const look = this.#held && (await lookAt(this.#held.directory.at(basename(dirname(this.#held.aside)))))
-    return look === undefined ? 0 : resumedFrom - Math.max(0, Date.now() - Number(look.ctimeNs) / 1e6)
+    if (look === undefined) return hasLostLock ? 0 : undefined
+    return resumedFrom - Math.max(0, Date.now() - Number(look.ctimeNs) / 1e6)
   }
 
   /** The removal is synced, here or by the caller, since a power cut could bring back a lock that the host has forgotten. */
