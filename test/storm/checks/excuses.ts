@@ -84,7 +84,7 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'content-not-found': [noHolder, spoiledForStandby, failedRenewal, brokenDisk, hungDisk],
   // A get fails with this code instead of content-not-found if its node already has part of the content.
   'transfer-stalled': [noHolder, failedRenewal],
-  'member-unreachable': [silentMember],
+  'member-unreachable': [silentMember, lostSeedList],
   'member-left': [stoppedMember],
   'selector-empty': [nobodyInReach],
   'api-unreachable': [agentDown],
@@ -188,6 +188,12 @@ function damagedWhileRead({ history, order }: Failed): string | undefined {
   const hasFailedAtOrigin = order.result?.error?.code === 'content-damaged' && order.acceptedAt !== undefined
   const isHit = hasFailedAtOrigin && isDamaged(history, order.at, STORE_FILES, { from: order.from, to: order.acceptedAt! })
   return isHit ? "damage to the origin's store while it read the source" : undefined
+}
+
+/** A member whose disk has lost the list of seeds knows only the one that its operator has given, and that one may be down. */
+function lostSeedList({ history, member, span }: Failed): string | undefined {
+  const isSeedDown = faultsAmong(history, seedsOf(history).slice(0, 1)).some((fault) => isDown(fault) && overlaps(fault, span))
+  return isSeedDown && isDamaged(history, member, /^trust\/seeds$/, { from: 0, to: span.to! }) ? 'a lost list of seeds' : undefined
 }
 
 /** A node that starts with a damaged ledger drops its open orders. */
