@@ -57,11 +57,15 @@ export function advanceClaim(context: Context, id: string, phase: ClaimPhase, re
   switch (phase.name) {
     case 'surveying': {
       const { claim, before } = phase
-      const { from, mayBeOutdated } = resultOf('read', result)
+      const { from, mayBeOutdated, missingMembers } = resultOf('read', result)
       const highest = view.ballot(id)
       if (!hasQuorum(claim, from)) return undecided(claim.head, from)
       if (claim.warrant === 'own' && mayBeOutdated) return failed('delivery-forgotten', { id })
       if (claim.warrant === 'own' && highest.term !== before.term) return moved(id, highest.by)
+      // With a part of the members, the order would end as done although the others never got it.
+      const missing = isForced(claim.warrant) ? 0 : (missingMembers?.() ?? 0)
+      if (missing > 0)
+        return failed('delivery-undecided', { id, reason: `its copies on ${from.join(', ')} lack ${missing} of its members` })
       const asksEtcd = claim.head.lead.isInEtcd === true && !isForced(claim.warrant) && view.head(id)?.ended === undefined
       if (!asksEtcd) return fence({ ...claim, term: highest.term + 1 })
       if (!context.hasEtcd) return lacksEtcd(context, id)

@@ -135,6 +135,8 @@ export type Result<Order = ReplicatedOrder> =
       readonly from: readonly string[]
       readonly ballot: Ballot
       readonly order: () => Led<Order> | undefined
+      /** How many of the order's members these records lack. It is costly too. */
+      readonly missingMembers?: () => number
       readonly mayBeOutdated: boolean
     }
   /** `by` are the nodes that have the records on their disks, this one among them; none if the write was overruled. */

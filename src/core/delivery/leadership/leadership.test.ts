@@ -65,8 +65,9 @@ class Script {
     return output.request as Extract<Request, { type: Type }>
   }
 
-  read(from = ['b', 'c']): void {
-    this.reply('read', { type: 'read', from, ballot: this.ballot, order: () => this.replica, mayBeOutdated: false })
+  read(from = ['b', 'c'], missing = 0): void {
+    const records = { ballot: this.ballot, order: () => this.replica, missingMembers: () => missing }
+    this.reply('read', { type: 'read', from, ...records, mayBeOutdated: false })
   }
 
   /** Lets a claim win, and returns the order for the ledger. */
@@ -99,6 +100,17 @@ test('a standby without a majority writes nothing, and claims a rolling delivery
   node.handle({ type: 'member-changed', name: 'c' })
   assert.deepEqual(node.grantClaim().lead, orderAt('b', 2).lead)
   assert.deepEqual([node.isRunning, node.machine.withoutCoordinator, node.machine.nextDeadline()], [true, 0, Infinity])
+})
+
+test('a standby whose replicas lack some members waits, and claims the order once they have all', () => {
+  const node = new Script(orderAt('a', 1))
+  node.handle({ type: 'start', pinned: ['d'] })
+  node.read(['b', 'c'], 2)
+  const [output, ...others] = node.outputs
+  assert.deepEqual([output?.type, others], ['no-coordinator', []])
+  assert.match(JSON.stringify(output), /its copies on b, c lack 2 of its members/)
+  node.handle({ type: 'member-changed', name: 'c' })
+  assert.equal(node.grantClaim().lead.driver, 'b')
 })
 
 test('a standby whose cancel was overruled claims the order again, and ends it', () => {

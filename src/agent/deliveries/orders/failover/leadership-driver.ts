@@ -28,7 +28,7 @@ import { DELIVERY_COMMAND, DELIVERY_DRIVES } from './failover-messages.ts'
 import type { CommandParams } from './failover-messages.ts'
 import type { Found } from './lookup.ts'
 import { CLAIM_KEY, etcdEntryOf, headOf, idOf, memberChange, ORDER_KEY, orderChanges, orderOf } from './order-records.ts'
-import { ownerChange, subjectOf } from './order-records.ts'
+import { missingMembersOf, ownerChange, subjectOf } from './order-records.ts'
 import type { LedOrder } from './order-records.ts'
 
 /** A delivery that this node coordinates. */
@@ -238,7 +238,13 @@ export class LeadershipDriver {
     switch (request.type) {
       case 'read': {
         const { records: newest, ...read } = await records.read(subject, request.quorum)
-        return { type: 'read', ...read, ballot: ballotOf(newest), order: () => orderOf(newest) }
+        return {
+          type: 'read',
+          ...read,
+          ballot: ballotOf(newest),
+          order: () => orderOf(newest),
+          missingMembers: () => missingMembersOf(newest),
+        }
       }
       case 'write': {
         const options = { ...request.quorum, term: request.order.lead.term }
@@ -290,7 +296,8 @@ export class LeadershipDriver {
   #changesOf({ order, members, hasOrder }: RequestOf<'write'>): Change[] {
     const { records, calls, time, guard } = this.#parts
     const receipts = [ownerChange(order.lead), ...members.map((name) => memberChange(order, name))]
-    if (!hasOrder) return receipts
+    // The order has the number of its members, which must fall when one is taken off.
+    if (!hasOrder && members.every((name) => Object.hasOwn(order.members, name))) return receipts
     const signed = order.signed ?? guard?.sign(wordsOf(order, order.lead.origin), termsOf(order))
     const hasClaim = records.held(subjectOf(order.id))?.get(CLAIM_KEY)?.isPinned === true
     // The order comes after the receipts, so a replica that has the end also has all of them.

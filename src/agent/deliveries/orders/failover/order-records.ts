@@ -3,7 +3,8 @@
  *
  *     owner      the name of the origin
  *     claim      the last claim of a standby: only its ballot counts
- *     order      the order without its members; pinned until it has ended. `withNeeds` and `wrapped` keep it from older standbys
+ *     order      the order without its members, and their number; pinned until it has ended. `withNeeds` and `wrapped` keep it from older
+ *                standbys
  *     m/NAME     the receipt of a member, or 0 while there is none
  */
 import { z } from 'zod'
@@ -28,7 +29,7 @@ const MEMBER_KEY = 'm/'
 /** An order that has copies. */
 export type LedOrder = OrderRecord & { lead: Lead }
 
-const readableCopy = readingNeeds(copiedOrder)
+const readableCopy = readingNeeds(copiedOrder.extend({ memberCount: z.exactOptional(z.int().min(0)) }))
 const etcdEntry: z.ZodType<EtcdEntry> = z.object({ term: z.int().min(1), driver: nodeName, rollout })
 
 /** The most warnings that a copy holds. A directory may have thousands. */
@@ -44,8 +45,9 @@ export function idOf(subject: string): string | undefined {
 
 /** The records of the order itself. `now` is this node's steady time. With `shunsOlder`, agents before 0.4.0 cannot read the order. */
 export function orderChanges(order: LedOrder, now: number, shunsOlder: boolean): Change[] {
-  const { members: _members, givenAt: _givenAt, warnings = [], ...rest } = order
-  const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs: Math.max(0, now - givenAtOf(order)) }
+  const { members, givenAt: _givenAt, warnings = [], ...rest } = order
+  const ageMs = Math.max(0, now - givenAtOf(order))
+  const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs, memberCount: Object.keys(members).length }
   const copy = withNeeds(value, order.rollout?.skipsAbsent === true ? ['skip-absent'] : shunsOlder ? ['outbound-members'] : [])
   return [{ key: ORDER_KEY, value: wrapped(copy, flagsOf(order)), isPinned: order.ended === undefined }]
 }
@@ -63,7 +65,7 @@ export function headOf(subject: Subject | undefined): Omit<LedOrder, 'members'> 
   const record = subject?.get(ORDER_KEY)
   const copied = readableCopy.safeParse(unwrapped(valueOf(record))).data
   if (record === undefined || copied === undefined || valueOf(subject?.get(OWNER_KEY)) !== copied.lead.origin) return undefined
-  const { ageMs, ...order } = copied
+  const { ageMs, memberCount: _memberCount, ...order } = copied
   return { ...order, givenAt: record.at - ageMs }
 }
 
@@ -77,6 +79,17 @@ export function orderOf(subject: Subject | undefined): LedOrder | undefined {
       members[key.slice(MEMBER_KEY.length)] = receipt.safeParse(valueOf(record)).data ?? null
   }
   return { ...head, members }
+}
+
+/**
+ * How many members of an open order a subject lacks. Only the first write has all members, and a replica may have missed or lost it.
+ * It is 0 for the orders of older agents, and for a standing order that is through, which finds its members by itself.
+ */
+export function missingMembersOf(subject: Subject | undefined): number {
+  const copied = readableCopy.safeParse(unwrapped(valueOf(subject?.get(ORDER_KEY)))).data
+  if (copied?.memberCount === undefined || copied.ended !== undefined || copied.standing === 'through') return 0
+  const listed = [...subject!].filter(([key, { value }]) => key.startsWith(MEMBER_KEY) && value !== '')
+  return Math.max(0, copied.memberCount - listed.length)
 }
 
 /** Decodes the value of a rolling delivery's key in etcd. */
