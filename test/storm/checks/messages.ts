@@ -8,11 +8,12 @@ export function checkMessages(history: History): Violation[] {
 }
 
 export function lostMessages({ published, heard }: History): Message[] {
-  const come = new Set(heard.flatMap((line) => (line.type === 'message' ? [`${line.epoch} ${line.seq} ${line.payload}`] : [])))
+  // A new epoch keeps the messages up to which it agrees with the old one, so a message may come under either.
+  const come = new Set(heard.flatMap((line) => (line.type === 'message' ? [`${line.publisher} ${line.seq} ${line.payload}`] : [])))
   const missed = heard.filter((line) => line.type === 'missed')
   const isReported = ({ epoch, seq }: Message): boolean =>
     missed.some((range) => range.epoch === epoch && range.from <= seq && seq <= (range.to ?? Infinity))
-  return published.filter((message) => !come.has(`${message.epoch} ${message.seq} ${message.payload}`) && !isReported(message))
+  return published.filter((message) => !come.has(`${message.publisher} ${message.seq} ${message.payload}`) && !isReported(message))
 }
 
 /** Only a subscriber that was killed may go back. A publisher that repeats a request must not publish twice. */
