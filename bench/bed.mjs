@@ -150,11 +150,11 @@ export function machineShare(before, after) {
 // ---- agents -----------------------------------------------------------------------
 
 /** The options of `parseArgs` that `clusterOf` reads. `--secured` names the default. */
-export const CLUSTER_OPTIONS = {
+export const CLUSTER_OPTIONS = /** @type {const} */ ({
   plain: { type: 'boolean', default: false },
   secured: { type: 'boolean', default: false },
   executable: { type: 'string' },
-}
+})
 
 /** The options for `startAgents` that `CLUSTER_OPTIONS` ask for. */
 export function clusterOf({ plain, executable }) {

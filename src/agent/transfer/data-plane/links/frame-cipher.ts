@@ -30,7 +30,7 @@ export class FrameCipher {
     return this.#sealInto(Buffer.allocUnsafe(frame.length + TAG_BYTES), frame)
   }
 
-  /** Encrypts and writes the next frame, which comes in two parts. `onWritten` is called once the kernel has it, or the socket has ended. */
+  /** Encrypts and writes the next frame, which comes in two parts. `onWritten` is called once the kernel has it, or at the end. */
   write(socket: Socket, head: Uint8Array, payload: Uint8Array, onWritten: () => void): void {
     const bytes = head.length + payload.length + TAG_BYTES
     const slab = this.#slabFor(bytes)

@@ -24,7 +24,7 @@ import { Link, type DetachedConnection, type Hello, type LinkOptions, type LinkO
 import { LinkRates } from './link-rates.ts'
 import { explainFailure } from '../../../base/network/connection-failure.ts'
 import { LinkSeal, refuse, type Sealed } from './link-seal.ts'
-import { acceptInto, dialInto, sealedInto, type Intake } from './link-sockets.ts'
+import { acceptInto, dialInto, intoLink, sealedInto, type Intake } from './link-sockets.ts'
 import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
 import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
@@ -451,7 +451,7 @@ export class Links {
    */
   #linkExited(socket: TLSSocket, other: OtherEnd, ends: LinkEnds, trustChanges: number): Link | undefined {
     const intake: Intake = { link: undefined, onRead: this.#onRead }
-    const exited = exit(socket, other.speaksSecond === true ? 'accepting' : 'dialling', intake)
+    const exited = exit(socket, other.speaksSecond === true ? 'accepting' : 'dialling', intoLink(intake))
     intake.link = exited && this.#link(exited.socket, { ...other, cipher: exited.cipher }, ends)
     if (trustChanges !== this.#trustChanges) this.#examine()
     return intake.link

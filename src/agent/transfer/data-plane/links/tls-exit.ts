@@ -8,12 +8,12 @@
 import { Socket, type SocketConstructorOpts } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { TLSSocket } from 'node:tls'
+import type { OnRead } from '../../../base/files/read-into.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { descriptors } from '../lanes/descriptors.ts'
 import { canEncryptRecords, KEY_BYTES } from '../lanes/record-cipher.ts'
 import { tcpTotals } from '../meters/tcp-totals.ts'
 import { FrameCipher } from './frame-cipher.ts'
-import { intoLink, type Intake } from './link-sockets.ts'
 
 /** The ALPN name of a link that leaves TLS. */
 export const EXIT_PROTOCOL = 'polycast-records'
@@ -59,14 +59,14 @@ export function awaitExit(socket: TLSSocket, onAnswer: (isLeaving: boolean) => v
 }
 
 /** Moves the connection to a socket without TLS, and destroys the given one. Returns undefined if the process has no descriptor left. */
-export function exit(socket: TLSSocket, end: 'dialling' | 'accepting', intake: Intake): Exited | undefined {
+export function exit(socket: TLSSocket, end: 'dialling' | 'accepting', onread: OnRead): Exited | undefined {
   const keys = socket.exportKeyingMaterial(2 * KEY_BYTES, KEY_LABEL, Buffer.alloc(0))
   const fd = descriptors()!.duplicate(descriptorOf(socket))
   socket.destroy()
   if (fd < 0) return undefined
   const [dialler, acceptor] = [keys.subarray(0, KEY_BYTES), keys.subarray(KEY_BYTES)]
   return {
-    socket: new Socket({ fd, readable: true, writable: true, onread: intoLink(intake) } as SocketConstructorOpts).resume(),
+    socket: new Socket({ fd, readable: true, writable: true, onread } as SocketConstructorOpts).resume(),
     cipher: end === 'dialling' ? new FrameCipher(dialler, acceptor) : new FrameCipher(acceptor, dialler),
   }
 }
