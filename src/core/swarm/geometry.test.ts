@@ -9,15 +9,15 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-test('a run is F/1024 bytes up to 64 KiB, F/2048 beyond up to 1 MiB, two or four times that for few peers, and one chunk at the least', () => {
+test('a run is F/1024 bytes up to 64 KiB, F/2048 beyond up to 1 MiB, twice that for few peers, and one chunk at the least', () => {
   const cases: [total: number | undefined, chunk: number, run: number, forFew: number][] = [
     [100 * KIB, 16 * KIB, 16 * KIB, 32 * KIB],
     [MIB, 16 * KIB, 16 * KIB, 32 * KIB],
     [32 * MIB, 16 * KIB, 32 * KIB, 64 * KIB],
-    [64 * MIB, 16 * KIB, 64 * KIB, 256 * KIB],
-    [128 * MIB, 16 * KIB, 64 * KIB, 256 * KIB],
-    [256 * MIB, 32 * KIB, 128 * KIB, 512 * KIB],
-    [GIB, 128 * KIB, 512 * KIB, 2048 * KIB],
+    [64 * MIB, 16 * KIB, 64 * KIB, 128 * KIB],
+    [128 * MIB, 16 * KIB, 64 * KIB, 128 * KIB],
+    [256 * MIB, 32 * KIB, 128 * KIB, 256 * KIB],
+    [GIB, 128 * KIB, 512 * KIB, 1024 * KIB],
     [4 * GIB, 512 * KIB, 1024 * KIB, 2048 * KIB],
     [40 * GIB, 512 * KIB, 1024 * KIB, 2048 * KIB],
     [undefined, 64 * KIB, 64 * KIB, 128 * KIB],
@@ -36,13 +36,13 @@ test('a run is F/1024 bytes up to 64 KiB, F/2048 beyond up to 1 MiB, two or four
 
 test('a run lasts 20 ms on a quick link, as far as that delays the end by little', () => {
   const cases: [total: number, peers: number, bytesPerSec: number, run: number][] = [
-    [128 * MIB, 3, 1_000_000, 256 * KIB],
+    [128 * MIB, 3, 1_000_000, 128 * KIB],
     [128 * MIB, 3, 50 * 512 * KIB, 512 * KIB],
     [128 * MIB, 3, Infinity, MIB],
     [128 * MIB, 15, Infinity, 512 * KIB],
     [128 * MIB, 255, Infinity, 256 * KIB],
     [MIB, 1, Infinity, 32 * KIB],
-    [GIB, 17, Infinity, MIB],
+    [GIB, 1, Infinity, MIB],
   ]
   for (const [total, peers, bytesPerSec, run] of cases) assert.equal(runChunksFor(total, 16 * KIB, peers, bytesPerSec) * 16 * KIB, run)
 })

@@ -12,8 +12,6 @@ const MAX_RUN_BYTES = 1024 * 1024
 /** With this few peers the trees are shallow, so runs may be longer. That saves CPU at every peer. */
 const FEW_PEERS = 16
 const LONGER_FOR_FEW = 2
-/** From this size on, the runs of few peers are twice as long again. Smaller contents are the ones that travel over thin lines. */
-const LARGE_BYTES = 56 * 1024 * 1024
 /** On quick links a run lasts this long, because there the CPU for each run is the limit. */
 const QUICK_RUN_MS = 20
 /** A content has at least this many runs for each level of its trees. Each level delays the end by about one run. */
@@ -21,9 +19,8 @@ const RUNS_PER_LEVEL = 64
 
 /**
  * Chunks per run, at least one. For a content of F bytes, a run has about F/1024 bytes up to 64 KiB, and F/2048 bytes beyond 128 MiB. It is
- * between 16 KiB and 1 MiB, and twice as long for few peers; from a known size of 56 MiB on four times, up to 2 MiB. It is longer where a
- * link carries more than that in 20 ms. An unknown size counts as 64 MiB, and an unknown number of peers as many. Alternatives that were
- * tried: docs/decisions/0006-speed.md.
+ * between 16 KiB and 1 MiB, and twice as long for few peers. It is longer where a link carries more than that in 20 ms. An unknown size
+ * counts as 64 MiB, and an unknown number of peers as many. Alternatives that were tried: docs/decisions/0006-speed.md.
  */
 export function runChunksFor(
   totalBytes: number | undefined,
@@ -38,7 +35,6 @@ export function runChunksFor(
     total / (RUNS_PER_LEVEL * Math.log2(Math.max(4, peers + 1))),
     MAX_RUN_BYTES,
   )
-  const forFew = LONGER_FOR_FEW * Math.min((totalBytes ?? 0) >= LARGE_BYTES ? 2 * usual : usual, MAX_RUN_BYTES)
-  const wanted = Math.max(quick, peers <= FEW_PEERS ? forFew : usual)
+  const wanted = Math.max(quick, peers <= FEW_PEERS ? LONGER_FOR_FEW * usual : usual)
   return Math.max(1, Math.round(wanted / averageChunkBytes))
 }
