@@ -64,8 +64,10 @@ export function advanceClaim(context: Context, id: string, phase: ClaimPhase, re
       if (claim.warrant === 'own' && highest.term !== before.term) return moved(id, highest.by)
       // With a part of the members, the order would end as done although the others never got it.
       const missing = isForced(claim.warrant) ? 0 : (missingMembers?.() ?? 0)
-      if (missing > 0)
-        return failed('delivery-undecided', { id, reason: `its copies on ${from.join(', ')} lack ${missing} of its members` })
+      if (missing > 0) {
+        const reason = `its copies on ${from.join(', ')} lack ${missing} of its members, and only --force resumes it without those`
+        return failed('delivery-undecided', { id, reason })
+      }
       const asksEtcd = claim.head.lead.isInEtcd === true && !isForced(claim.warrant) && view.head(id)?.ended === undefined
       if (!asksEtcd) return fence({ ...claim, term: highest.term + 1 })
       if (!context.hasEtcd) return lacksEtcd(context, id)
