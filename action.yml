@@ -24,6 +24,8 @@ inputs:
   destination:
     description: The path on the hosts. With a pattern or several sources, it is the directory that gets them.
     required: true
+  allow:
+    description: The codes of hazards that are no reason to refuse, with commas or one on each line. A refusal names its code.
   arguments:
     description: Further flags of polycast send. Quotes group words and may span lines, a line may be a comment, and nothing is expanded.
 
@@ -57,4 +59,5 @@ runs:
         INPUT_KNOWN_HOSTS: ${{ inputs.known-hosts }}
         INPUT_SOURCE: ${{ inputs.source }}
         INPUT_DESTINATION: ${{ inputs.destination }}
+        INPUT_ALLOW: ${{ inputs.allow }}
         INPUT_ARGUMENTS: ${{ inputs.arguments }}

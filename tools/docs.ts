@@ -10,6 +10,7 @@ import { flagText } from '#src/agent/operations/config/flags.js'
 import type { OptionRow } from '#src/agent/operations/config/option.js'
 import { OPTION_NAMES, optionRow, RESERVED_ENVIRONMENT } from '#src/agent/operations/config/options.js'
 import { ERRORS, type ErrorRow } from '#src/agent/base/error-table.js'
+import { HAZARDS, type HazardRow } from '#src/core/lib/hazards/hazard-table.js'
 import { LOG_CODES, type LogCodeRow } from '#src/agent/base/log-code-table.js'
 import { DATA_FILES } from '#src/agent/base/files/data-files.js'
 import { openapiReference } from '#src/agent/api/http/openapi.js'
@@ -29,6 +30,7 @@ const PAGES: Readonly<Record<string, (former: string | undefined) => string | Pr
   'configuration.md': configurationPage,
   'data-directory.md': dataDirectoryPage,
   'errors.md': errorsPage,
+  'hazards.md': hazardsPage,
   'log-codes.md': logCodesPage,
   'metrics.md': metricsPage,
   'openapi.json': openapiReference,
@@ -129,8 +131,8 @@ async function sendFlagsPage(): Promise<string> {
     '# The flags of `send` on each way',
     NOTE,
     '`send --to` delivers through agents. With `--ssh`, each host takes [the relayed or the direct way](../operating/ssh.md#two-ways-direct-or-peer-to-peer). [The commands](cli.md#send) say what each flag means.',
-    'A refused flag ends the command with exit code 2, before anything is sent. A flag without an effect gets a note on standard error. `image send`, `undo`, `releases` and `up` refuse the flags that they share with `send` in the same way.',
-    'A flag that *needs the relayed way* takes all hosts there, so a host that cannot run the program fails. If a flag only *prefers* that way, such a host is served directly, with a note.',
+    'A refused flag ends the command with exit code 2, before anything is sent. So does a flag that its source does not read, such as `--header` with a path, or `--times` with a URL. A flag whose promise holds anyway passes, such as `--require-all` or `--no-standing` over ssh. `image send`, `undo`, `releases` and `up` refuse the flags that they share with `send` in the same way.',
+    'A flag that *needs the relayed way* takes all hosts there, so a host that cannot run the program fails. If a flag only *prefers* that way, such a host is served directly.',
     ['| flag | agents | relayed | direct | rules |', '| --- | --- | --- | --- | --- |', ...rows].join('\n'),
   ].join('\n\n')
 }
@@ -138,20 +140,19 @@ async function sendFlagsPage(): Promise<string> {
 function effectText(effect: FlagEffect | DirectEffect): string {
   if (effect.kind === 'works') return effect.how ?? 'yes'
   const values = 'values' in effect ? `${effect.values.map((value) => `\`${value}\``).join(' or ')} ` : ''
-  const words = { refused: 'refused', idle: 'no effect', relays: 'needs the relayed way', prefers: 'prefers the relayed way' }
+  const words = { refused: 'refused', relays: 'needs the relayed way', prefers: 'prefers the relayed way' }
   return `${values}${words[effect.kind]}: ${effect.reason.replaceAll(/--[a-z-]+/g, '`$&`')}`
 }
 
 /** An exclusion has one entry in the table, and is shown at both flags. */
-function ruleText(name: string, { scope, needs, excludes = {} }: FlagRow): string {
+function ruleText(name: string, { needs, excludes = {} }: FlagRow): string {
   const excluding = Object.entries(SEND_FLAGS).flatMap(([other, row]) => (row.excludes?.[name as FlagName] === undefined ? [] : other))
   const excluded = [...Object.keys(excludes), ...excluding]
   const rules = [
-    ...(scope === undefined ? [] : [`only for ${scope}`]),
     ...(needs === undefined ? [] : [`needs ${needs.oneOf.map((other) => flagOf(other)).join(' or ')}`]),
     ...(excluded.length === 0 ? [] : [`not with ${excluded.map((other) => flagOf(other)).join(', ')}`]),
   ]
-  return rules.join('; ').replaceAll(/--[a-z-]+|\w+:\/\//g, '`$&`')
+  return rules.join('; ').replaceAll(/--[a-z-]+/g, '`$&`')
 }
 
 function configurationPage(): string {
@@ -207,6 +208,23 @@ function errorsPage(): string {
       const variants = Object.values(row.variants ?? {}).map(({ message = '', advice = '' }) => `\n\nOr: ${`${message} ${advice}`.trim()}`)
       return `## ${code}\n\n${row.message.replace(/\{\?\w+\}/g, '')}\n\n${row.advice}${[...cases, ...variants].join('')}\n\n${facts}`
     }),
+  ].join('\n\n')
+}
+
+function hazardsPage(): string {
+  const cell = (text: string): string => text.replaceAll('|', '\\|')
+  return [
+    '# Hazards',
+    NOTE,
+    'A hazard is a situation in which a command would lose data or give a wrong result, although nothing has failed. Polycast refuses it before anything changes on that machine, and a dry run shows the same refusal.',
+    '`--allow CODE` lifts one refusal for one command. The flag takes several codes with commas, and may be repeated. In the API, the codes go into the field `allow`.',
+    [
+      '| code | refused when | the way out | with `--allow`, Polycast |',
+      '| --- | --- | --- | --- |',
+      ...Object.entries<HazardRow>(HAZARDS).map(
+        ([code, { check, advice, allowed }]) => `| [\`${code}\`](errors.md#${code}) | ${[check, advice, allowed].map(cell).join(' | ')} |`,
+      ),
+    ].join('\n'),
   ].join('\n\n')
 }
 

@@ -76,7 +76,7 @@ async function pictureRealDelivery(): Promise<void> {
     await takePicture(url, REAL, async (page) => {
       await page.getByLabel('Token').fill(token)
       await page.keyboard.press('Enter')
-      await atSeed('send', 'name:shop:latest', '--to', 'all', '--dest', 'shop.tar', '--detach')
+      await atSeed('send', 'name:shop:latest', '--to', 'all', '--no-here', '--dest', 'shop.tar', '--detach')
       const main = page.locator('main', { hasText: /\d s left.* sites? done/ })
       await main.waitFor({ timeout: WAIT_LIMIT_MS })
     })

@@ -13,6 +13,7 @@ main() {
   words=(send)
   add_sources
   add_hosts
+  add_allowed
   add_arguments
   send
   report
@@ -110,6 +111,14 @@ add_hosts() {
   words+=("--ssh=$hosts")
 }
 
+add_allowed() {
+  local code codes
+  IFS=$', \t\r\n' read -r -d '' -a codes <<< "${INPUT_ALLOW:-}" || true
+  for code in ${codes[@]+"${codes[@]}"}; do
+    [[ -z $code ]] || words+=("--allow=$code")
+  done
+}
+
 # Splits the input at white space, and expands nothing. Each pattern matches the next piece: a comment, a quoted text or a bare one.
 # In double quotes only \" loses its backslash, so the commands of hooks keep theirs.
 add_arguments() {
@@ -154,9 +163,10 @@ send() {
   echo "::$token::"
 }
 
-# Prints the names of the hosts whose receipts have a status that matches $1, with commas.
+# Prints the names of the hosts whose last receipt has a status that matches $1, with commas. An overlapping deploy may undo a `done`.
 hosts_with() {
-  sed -En "s/^([[:alnum:]_.-]+): ($1)(  .*)?\$/\\1/p" "$folder/receipts" | sort -u | paste -s -d , -
+  sed -En 's/^([[:alnum:]_.-]+): (done|failed|left|unreachable|unfinished)(  .*)?$/\1 \2/p' "$folder/receipts" |
+    awk -v wanted="^($1)\$" '{ last[$1] = $2 } END { for (host in last) if (last[host] ~ wanted) print host }' | sort | paste -s -d , -
 }
 
 report() {

@@ -66,7 +66,7 @@ spec:
       terminationGracePeriodSeconds: 60
       initContainers:
         - name: setup
-          image: polycast:0.6.0
+          image: polycast:0.7.0
           command:
             - sh
             - -c
@@ -93,7 +93,7 @@ spec:
               mountPath: /authorities
       containers:
         - name: agent
-          image: polycast:0.6.0
+          image: polycast:0.7.0
           command:
             - sh
             - -c

@@ -23,7 +23,7 @@ spec:
       terminationGracePeriodSeconds: 0
       initContainers:
         - name: undo
-          image: polycast:0.6.0
+          image: polycast:0.7.0
           args: [image, setup, --undo, --root, /host]
           securityContext:
             privileged: true
@@ -33,7 +33,7 @@ spec:
       containers:
         # Kubernetes restarts a DaemonSet's pod when it ends, so this container keeps it running.
         - name: done
-          image: polycast:0.6.0
+          image: polycast:0.7.0
           command: [sleep, infinity]
       volumes:
         - name: node

@@ -99,11 +99,6 @@ async function run(options: RunOptions): Promise<number> {
     onFailure: (reason) =>
       log.warn({ logCode: 'service-manager-unreachable', reason }, 'the service manager cannot be notified of the status of this agent'),
   })
-  if (resolved.origins.allowHardLinks.source !== 'default')
-    log.warn(
-      { logCode: 'option-obsolete' },
-      'the option allow-hard-links has no effect any more: delivered files belong to the machine alone',
-    )
   if (resolved.origins.name.source === 'default' && config.name === 'localhost')
     log.warn({ logCode: 'name-is-localhost' }, 'this node is called localhost, which is unlikely to be unique; set the option name')
   let running = resolved

@@ -29,6 +29,7 @@ import { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
 import { PROTOCOL } from './cluster/membership/protocol.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import { OwnDirectory } from './operations/startup/own-directory.ts'
+import { markStopping, untilLastAgentStopped } from './operations/startup/stopping-agent.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ShellHooks } from './deliveries/releases/hooks.ts'
 import { checkDirectory } from './operations/startup/directory-checks.ts'
@@ -188,6 +189,7 @@ class RunningAgent implements Agent {
     const context = this.#context
     const { config, log, temporary } = context
     checkDirectory(config, log('agent'))
+    if (temporary === undefined) await untilLastAgentStopped(config.dataDirectory, config.shutdownTimeoutMs)
     await tellOpenSecrets(config, log('agent'))
     const seeds = await prepareTrust(config.dataDirectory, config.encryptKeyFile)
     const material = temporary?.material ?? (await readMaterial(config.dataDirectory))
@@ -282,6 +284,7 @@ class RunningAgent implements Agent {
       hooks: context.config.hooks,
       timeoutMs: context.config.hookTimeoutMs,
       environment: this.#commandEnvironment,
+      areSendersOwn: context.temporary !== undefined,
     }))
     context.onStop('hooks', () => hooks.close())
     return { ...given, hooks, destRoots: this.#destRoots, httpPort: () => this.#servers.apiPort }
@@ -368,6 +371,7 @@ class RunningAgent implements Agent {
 
   async reload(config: AgentConfig): Promise<void> {
     const before = this.#configured
+    this.#ownTags?.check(config.tags)
     const applyRegistries = await this.#services?.images.reread(config.registriesFile)
     const [firstRoot] = config.destRoots
     if (firstRoot !== undefined && firstRoot !== before.destRoots[0]) await createRoot(firstRoot)
@@ -430,6 +434,7 @@ class RunningAgent implements Agent {
     this.#readiness = { status: 'not-ready', reason: 'it is shutting down' }
     // The orders are about to release their contents, and need them again after the next start.
     if (wasReady) this.#trimStore()
+    if (wasReady && this.#context.temporary === undefined) void markStopping(config.dataDirectory)
     this.#closing.abort()
     if (isForGood && !this.#isWholeCluster) await this.#directory?.setRetired(true)
     const stopped = new AbortController()

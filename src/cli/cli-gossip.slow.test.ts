@@ -85,6 +85,14 @@ test('when members miss an event, event names them', async (t) => {
   piped.child.stdin?.end(Uint8Array.of(0xff, 0))
   assert.deepEqual(await piped.result, { code: 0, stdout: '3 of 3 members got the event bin\n', stderr: '' })
   assert.deepEqual(heard, ['deploy 7632 true', 'bin ff00 false'])
+  const codeWith = async (result: 'running' | 'no-handler', to: string): Promise<unknown> => {
+    api.gossip.outcomes.set('n2', { result })
+    return (await run(api, 'event', 'deploy', '--report', '--to', to)).code
+  }
+  assert.deepEqual(
+    [await codeWith('running', 'all'), await codeWith('no-handler', 'name=n2'), await codeWith('no-handler', 'all')],
+    [3, 3, 0],
+  )
   api.gossip.missing = ['n2', 'n3']
   const partial = await run(api, 'event', 'deploy', '--report')
   assert.deepEqual([partial.code, partial.stdout], [3, 'n2, n3: no answer\n1 of 3 members got the event deploy\n'])
@@ -96,6 +104,10 @@ test('when members miss an event, event names them', async (t) => {
     { name: 'n1', outcome: 'received' },
     { name: 'n2', outcome: 'no-answer' },
   ])
+  api.bed.cluster.setStatus('n3', 'dead')
+  const plain = await run(api, 'event', 'deploy')
+  assert.deepEqual([plain.code, plain.stdout], [3, 'deploy is sent; missing: n3\n'])
+  assert.equal((await run(api, 'event', 'deploy', '--no-require-all')).code, 0)
   const long = await run(api, 'event', 'deploy', 'x'.repeat(600))
   assert.equal(long.code, 2)
   assert.match(long.stderr, /600 bytes, and 512 is the most/)
@@ -120,9 +132,9 @@ test('query shows answers as they come, and how many there were', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2', 'seed1'])
   api.gossip.answers.set('n2', Buffer.from('one\n\u001btwo\n'))
   const asked = await run(api, 'query', 'load', 'now', '--to', 'role=web', '--timeout', '5', '--relay-factor', '2')
-  const more = 'n1: received it, no details (a Serf agent, or an older version)\n'
+  const more = 'n1: received it, and reported no result\n'
   assert.equal(asked.stdout, `n2: one\nn2: ?two\n${more}1 of 2 members answered\n`, asked.stderr)
-  assert.equal(asked.code, 0)
+  assert.equal(asked.code, 3)
   assert.deepEqual([api.gossip.queries[0]?.options.timeoutMs, api.gossip.queries[0]?.options.relayFactor], [5000, 2])
   assert.equal((await run(api, 'query', 'load', '--no-ack')).stdout, 'n2: one\nn2: ?two\n1 of 3 members answered\n')
   assert.deepEqual(

@@ -166,23 +166,22 @@ test('each kind of failure has its exit code and its message', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const joinToken = await api.bed.file('join-token', Buffer.from('pc1.abc'))
   const cutToken = await api.bed.file('cut-token', Buffer.from('pca1.abc'))
-  const empty = `${cutToken}.d`
-  await mkdir(empty)
   const cases: [args: string[], code: number, stderr: RegExp][] = [
     [['get', URL_A], 1, /does not exist \(HTTP 404\)/],
     [['get', 'nonsense'], 2, /neither a URL nor a content id/],
     [['get', URL_A, '--digest', 'md5:1'], 2, /is not sha256: or blake3:/],
     [['get', URL_A, '--header', 'nonsense'], 2, /not of the form/],
     [['get', URL_A, '--header', '@/nothing/there'], 1, /no file or directory/],
+    [['get', URL_A, '--header', 'a: 1', '--header', 'A: 2'], 2, /gives A several values/],
+    [['get', URL_A, '--s3-region', 'a'], 2, /only for an s3:/],
     [['get'], 2, /missing required argument/],
     [['get', URL_A, '--unknown'], 2, /unknown option/],
     [['send', '/none'], 2, /--to/],
     [['send', '/none', '--to', 'all'], 1, /no file or directory \/none/],
     [['send', '/none', '--to', 'role='], 2, /selector/],
     [['send', '/none', '--to', ''], 2, /--to is empty/],
-    [['send', '/none', '--to', 'name=n1', '--to', 'name=n2'], 2, /--to name=n1,name=n2/],
-    [['token', 'create', '--role', 'deliver', '--to', 'role=web', '--to', 'zone=eu'], 2, /Give --to once/],
-    [['send', empty, '--to', 'all', '--dest', 'app', '--release'], 1, /has no files to deliver/],
+    [['send', '/none', '--to', 'name=n1', '--to', 'name=n2'], 2, /--to takes one value.* --to A,B/],
+    [['token', 'create', '--role', 'deliver', '--to', 'role=web', '--to', 'zone=eu'], 2, /--to takes one value/],
     [['members', '--api', 'https://127.0.0.1:1', '--token-file', joinToken], 2, /token for joining/],
     [['members', '--api', 'https://127.0.0.1:1', '--token-file', cutToken], 2, /cut off/],
     [['send', '/none', '--to', 'all', '--timeout', 'soon'], 2, /--timeout soon/],
@@ -291,7 +290,7 @@ test('headers from a file reach the source', async (t) => {
   assert.deepEqual(source.headers, { authorization: 'Bearer abc', 'x-a': 'b' })
 })
 
-test('get and send honour --source-key, --fresh and --no-stale-if-error', async (t) => {
+test('get and send honour --source-key, --fresh and --stale-if-error', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const source = api.bed.cluster.source(URL_A, randomBytes(KIB))
   const commands = [['get'], ['send', '--to', 'name=n2', '--dest', 'a.bin']]
@@ -310,7 +309,7 @@ test('get and send honour --source-key, --fresh and --no-stale-if-error', async 
   assert.equal(source.fetches, 3)
   source.failure = fail('source-failed', { url: URL_A, reason: 'connection refused' })
   assert.deepEqual(await runAll(URL_A, '--source-key', 'release 7', '--no-stale-if-error'), [1, 1])
-  assert.deepEqual(await runAll(URL_A, '--source-key', 'release 7'), [0, 0])
+  assert.deepEqual(await runAll(URL_A, '--source-key', 'release 7'), [1, 1])
   assert.deepEqual(await runAll(URL_A, '--source-key', 'release 7', '--stale-if-error'), [0, 0])
   assert.deepEqual(await runAll(URL_A, '--stale-if-error'), [1, 1], 'without the key it is another source')
 })
@@ -373,7 +372,6 @@ test('send with the id of a delivery that has ended says that nothing was sent',
   const api = await TestApi.open(t, ['n1', 'n2'])
   const order = ['send', await api.bed.file('f', Buffer.from('first')), '--to', 'all', '--id', 'once']
   assert.doesNotMatch((await run(api, ...order)).stderr, /Nothing was sent/)
-  await api.bed.file('f', Buffer.from('second'))
   for (const flags of [[], ['--detach']]) {
     const again = await run(api, ...order, ...flags)
     assert.equal(again.code, 0, again.stderr)
@@ -382,7 +380,7 @@ test('send with the id of a delivery that has ended says that nothing was sent',
   assert.equal(String(await api.bed.delivered('n2', 'f')), 'first')
 })
 
-test('send with the id of a running delivery says that it has joined that delivery', async (t) => {
+test('send with the id of a running delivery joins that delivery', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2'])
   const bytes = randomBytes(8 * KIB)
   let finish = (): void => undefined
@@ -395,8 +393,85 @@ test('send with the id of a running delivery says that it has joined that delive
   finish()
   const [begun, again] = await Promise.all([first.result, second.result])
   assert.deepEqual([begun.code, again.code], [0, 0])
-  assert.doesNotMatch(begun.stderr, /joined/)
-  assert.match(again.stdout, /"event":"done".*"This order has joined the delivery once, which was already running/)
+  assert.match(again.stdout, /"event":"done".*"id":"once"/)
+})
+
+test('a used id gives the earlier result only while that is true, at any node', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'n2'])
+  const { bed } = api
+  const send = (source: string, ...flags: string[]) => start(api, ['send', source, '--to', 'all', ...flags]).result
+  const refuses = async (source: string, id: string, reason: RegExp): Promise<void> => {
+    const { code, stderr } = await send(source, '--id', id)
+    assert.deepEqual([code, reason.test(stderr)], [2, true], stderr)
+  }
+  const file = await bed.file('app', Buffer.from('build 1'))
+  await bed.send('n1', { source: file, selector: 'all', id: 'file' })
+  await bed.file('app', Buffer.from('build 2, with the fix'))
+  await refuses(file, 'file', /another content than the delivery file/)
+  await bed.file('app', Buffer.from('build 1'))
+  assert.match((await send(file, '--id', 'file')).stderr, /its earlier result/)
+  await bed.send('n1', { source: await bed.file('other', Buffer.from('other')), selector: 'all', dest: 'app', id: 'later' })
+  await refuses(file, 'file', /the delivery later has replaced file on n2/)
+
+  await bed.send('n2', { source: file, selector: 'all', id: 'elsewhere' })
+  assert.equal((await send(file, '--id', 'elsewhere')).code, 0)
+  await refuses(await bed.file('third', Buffer.from('third')), 'elsewhere', /belongs to another delivery/)
+  await bed.start('n3')
+  await refuses(file, 'elsewhere', /has ended without n3/)
+  await bed.file('app', Buffer.from('build 3, from another machine'))
+  await refuses(file, 'elsewhere', /another content/)
+
+  bed.cluster.source(URL_A, Buffer.from('build 1'))
+  await bed.send('n1', { source: URL_A, selector: 'all', id: 'url' })
+  bed.cluster.source(URL_A, Buffer.from('build 2, with the fix'))
+  bed.clock.advance(1)
+  await refuses(URL_A, 'url', /another content/)
+})
+
+test('--detach with a used id waits until the first delivery has read its source, and is true to it', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'n2'])
+  const { bed } = api
+  const asked = t.mock.method(bed.of('n1').orders, 'findSame')
+  const detach = (source: string, id: string, ...flags: string[]) =>
+    run(api, 'send', source, '--to', 'name=n2', '--id', id, '--detach', ...flags)
+  for (const [from, build, code] of [
+    ['n1', 'build 1', 0],
+    ['n1', 'build 22', 2],
+    ['n2', 'build 22', 2],
+  ] as const) {
+    const id = `${from}-${code}`
+    const url = `${URL_A}.${id}`
+    let finish = (): void => undefined
+    bed.cluster.source(url, Buffer.from('build 1'), new Promise<void>((resolve) => (finish = resolve)))
+    await bed.of(from).send({ source: url, selector: 'name=n2', id })
+    bed.cluster.source(url, Buffer.from(build))
+    bed.clock.advance(1)
+    const calls = asked.mock.callCount()
+    const repeated = detach(url, id)
+    await until(() => asked.mock.callCount() > calls)
+    await asked.mock.calls.at(-1)!.result
+    finish()
+    const result = await bed.awaited(repeated)
+    assert.deepEqual([result.code, /another content/.test(result.stderr)], [code, code !== 0], `${id}: ${result.stderr}`)
+  }
+  const source = await bed.file('app', Buffer.from('build 1'))
+  await bed.send('n1', { source, selector: 'name=n2', dest: 'missing/app', id: 'failed' })
+  assert.equal((await detach(source, 'failed', '--dest', 'missing/app')).code, 3)
+})
+
+test('a used id is compared with an order that is not recorded yet', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'n2'])
+  const { orders } = api.bed.of('n1')
+  let answer = (): void => undefined
+  Object.assign(api.bed.cluster.source(URL_A, Buffer.from('build 1')), { answers: new Promise<void>((resolve) => (answer = resolve)) })
+  const order = { source: URL_A, selector: 'name=n2', id: 'opening' }
+  const first = orders.send(order)
+  const [sent, checked] = [t.mock.method(orders, 'send'), t.mock.method(orders, 'checkRepeated')]
+  const repeated = api.ask('POST', '/v1/deliveries?reply=end', { body: order })
+  await until(() => sent.mock.callCount() > 0)
+  answer()
+  await first
+  assert.deepEqual([(await repeated).status, checked.mock.callCount()], [200, 1])
 })
 
 test('when the reader closes standard output early, the command prints no error', async (t) => {
@@ -404,6 +479,16 @@ test('when the reader closes standard output early, the command prints no error'
   const listing = start(api, ['content', 'ls'])
   listing.child.stdout?.destroy()
   assert.equal((await listing.result).stderr, '')
+})
+
+test('a send whose reader has gone still waits for the result, and exits with it', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'n2'])
+  api.bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise<void>(() => undefined))
+  const sending = start(api, ['send', URL_A, '--to', 'name=n2', '--id', 'unread', '--json'])
+  sending.child.stdout?.destroy()
+  await until(() => api.bed.of('n1').find('unread')?.info().state === 'running')
+  await run(api, 'deliveries', 'cancel', 'unread')
+  assert.equal((await sending.result).code, 1)
 })
 
 test('until something fails, commands other than agent load no agent code except the helpers for waiting and for the local time', async () => {
@@ -436,6 +521,8 @@ test('until something fails, commands other than agent load no agent code except
       'agent/base/waiting',
       'core/lib/difference-terms',
       'core/lib/escaped-text',
+      'core/lib/hazards/hazard-table',
+      'core/lib/hazards/idle-fields',
       'core/lib/multimaps',
       'core/lib/quantities',
       'core/lib/transfer-pace',
@@ -471,7 +558,7 @@ test('-o accepts file descriptors, pipes, and a directory with a trailing slash'
   assert.equal(await readFile(join(folder, 'a.bin'), 'utf8'), 'hello\n')
   assert.match(await shell(`$get -o ${folder}/none/`), /The directory .*folder\/none.* does not exist/)
   assert.match(await shell(`$get -o ${file}/x`), /file is on the way to the destination, but .* not a directory/)
-  assert.match(await shell('$get -o ""'), /-o needs a path/)
+  assert.match(await shell('$get -o ""'), /--output is empty/)
   assert.match(
     await shell('$get -o - >/dev/full; echo $?'),
     /^polycast: Writing to standard output failed: no space .*\n.*redirect.*\n1\n$/,

@@ -4,7 +4,7 @@ import { CommanderError, type Command } from 'commander'
 import { escaped } from '../core/lib/escaped-text.ts'
 import { exactArguments } from './arguments/exact-paths.ts'
 import { habitHint } from './arguments/habit-hints.ts'
-import { warnOfRepeatedFlags } from './arguments/repeated-flags.ts'
+import { refuseIdleArguments } from './arguments/idle-arguments.ts'
 import { requireHash } from './hash-check.ts'
 import { createProgram } from './program.ts'
 import { version } from './package-version.ts'
@@ -13,6 +13,10 @@ import { refuseOnWindows } from './windows-refusals.ts'
 const USAGE = 2
 /** When a module awaits something that can no longer happen, Node exits with this code. A script has to set the code itself. */
 const UNFINISHED = 13
+/** The commands that print while they wait for a result, which their exit code then tells. */
+const AWAITING_RESULTS = new Set(
+  'send,get,undo,upgrade,event,query,pub,up,down,image send,image pull,image rm,deliveries follow,stream send'.split(','),
+)
 
 process.once('beforeExit', endUnfinished)
 void exactArguments(process.argv)
@@ -25,7 +29,7 @@ function endUnfinished(): void {
 
 async function main(argv: readonly string[]): Promise<void> {
   let running: Command | undefined
-  endQuietlyWithoutReader(() => running?.getOptionValue('ssh') !== undefined)
+  endQuietlyWithoutReader(() => running !== undefined && outlivesReader(running))
   finishShortWrites()
   const isAgent = argv[2] === 'agent'
   // Only a Node that can replace its program takes upgrades.
@@ -36,8 +40,8 @@ async function main(argv: readonly string[]): Promise<void> {
     for (const command of [program, ...program.commands, ...program.commands.flatMap((one) => one.commands)]) {
       const hint = command.name() === 'send' && command.parent === program ? habitHint : () => ''
       command.exitOverride().configureOutput({ outputError: (text, write) => write(escapedError(text) + hint(text)) })
-      warnOfRepeatedFlags(command, (text) => process.stderr.write(text))
     }
+    refuseIdleArguments(program)
     program.hook('preAction', (_program, command) => {
       running = command
       return refuseOnWindows(command)
@@ -79,17 +83,26 @@ async function report(error: unknown, isJson: boolean): Promise<number> {
 
 /**
  * Handles errors on the output streams. When the reader goes away, as in `polycast content ls | head`, the command exits quietly. Other
- * errors, such as a full disk under `polycast get -o - > file`, are failures. A command over ssh keeps running without its reader, because
- * exiting would end its work.
+ * errors, such as a full disk under `polycast get -o - > file`, are failures.
  */
-function endQuietlyWithoutReader(isOverSsh: () => boolean): void {
+function endQuietlyWithoutReader(goesOn: () => boolean): void {
   for (const [name, stream] of Object.entries({ 'standard output': process.stdout, 'standard error': process.stderr })) {
     stream.once('error', (error: NodeJS.ErrnoException) => {
       stream.on('error', () => undefined) // later output is discarded
       if (error.code !== 'EPIPE') void endWith(error, name)
-      else if (!isOverSsh()) process.exit(0)
+      else if (!goesOn()) process.exit()
     })
   }
+}
+
+/**
+ * Whether a command keeps running without its reader. Over ssh, exiting would end its work. With agents, it would exit with 0 before it
+ * knows the result.
+ */
+function outlivesReader(command: Command): boolean {
+  const { ssh, watch, output } = command.opts()
+  const name = command.parent?.parent ? `${command.parent.name()} ${command.name()}` : command.name()
+  return ssh !== undefined || (AWAITING_RESULTS.has(name) && watch === undefined && output !== '-')
 }
 
 /** When standard output is a file, Node treats a short write as complete. Writing the rest reveals the error, such as a full disk. */

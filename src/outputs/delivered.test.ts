@@ -19,6 +19,15 @@ test('a record that cannot be written is kept in memory until the next one is wr
   assert.equal((await records.read('/dest'))?.content, 'third')
 })
 
+const LINUX = { skip: process.platform !== 'linux' && 'NOT RUN: it needs Linux' }
+
+test('a record has the sticky bit, so that systemd-tmpfiles spares it in /var/tmp', LINUX, async (t) => {
+  const directory = fs.mkdtempSync(join(tmpdir(), 'polycast-records-'))
+  t.after(() => fs.rmSync(directory, { recursive: true }))
+  await new DeliveredRecords(directory).write('/dest', { content: 'id', isBegun: false, at: 0 }, () => [], false)
+  assert.equal(fs.statSync(join(directory, fs.readdirSync(directory)[0]!)).mode & 0o7777, 0o1600)
+})
+
 test('a long record passes its lines on, and one that is cut off is not trusted', async (t) => {
   const directory = fs.mkdtempSync(join(tmpdir(), 'polycast-records-'))
   t.after(() => fs.rmSync(directory, { recursive: true }))

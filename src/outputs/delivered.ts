@@ -4,8 +4,8 @@
  * machine's own, and none is removed.
  *
  *   DIR/HASH   the record of one destination, HASH made of its real path
- *   file       JSON {"dest", "content", "isBegun", "at", "count", "mark"?, "hasSeveralSources"?, "mount"?, "sum"?},
- *              then `count` lines: JSON [path, kind, mode, mark, …] (`formatLine`)
+ *   file       JSON {"dest", "content", "isBegun", "isPartial"?, "at", "count", "mark"?, "hasSeveralSources"?, "sourceIds"?, "mount"?,
+ *              "sum"?}, then `count` lines: JSON [path, kind, mode, mark, …] (`formatLine`)
  *   DIR/doubted   a line "INODE BYTES MTIME" for each file in which a read has found wrong bytes, or which shares a chunk with one
  *
  * A record is replaced whole, by rename. While an output replaces files, the record has `isBegun` set and names both the old and the new
@@ -46,20 +46,29 @@ export interface DeliveredEntry extends GivenMode {
   readonly target?: string | undefined
   /** The change that the output was about to make: write the entry, replace one that was changed locally, or remove it. */
   readonly mark?: Mark | undefined
+  /** Another source than the record's has written it, and the orders since then have excluded or spared it. */
+  readonly isForeign?: boolean | undefined
 }
 
 export type Mark = 'written' | 'changed' | 'removed'
+
+/** The ids of the sources that have written the names at the top, or with '' the whole destination. A later pair counts over an earlier. */
+export type SourceIds = readonly (readonly [name: string, id: string])[]
 
 interface RecordHead {
   readonly content: string
   /** The output that wrote this record had begun and not yet finished. */
   readonly isBegun: boolean
+  /** With `isBegun`: it lacks the files of earlier deliveries, because their record was damaged or is another user's. */
+  readonly isPartial?: true | undefined
   /** When it was written, milliseconds since 1970. */
   readonly at: number
   /** The mark of all lines, which then have none of their own. */
   readonly mark?: Mark | undefined
   /** Each name at the top stands for a delivery of its own (phases/related-records.ts). */
   readonly hasSeveralSources?: true | undefined
+  /** See hazards/source-lineage.ts. 0.6.0 ignores it, and writes none. */
+  readonly sourceIds?: SourceIds | undefined
   /** The mount point of the destination's file system, unless that is the root. */
   readonly mount?: string | undefined
 }
@@ -98,6 +107,8 @@ const MAX_BYTES = 4 * 1024 * 1024 * 1024
 const MAX_UNWRITTEN = 16
 /** Their bytes together. Beyond either limit, the outdated record on the disk stays in force. */
 const MAX_UNWRITTEN_BYTES = 16 * 1024 * 1024
+/** Over ssh the records lie in /var/tmp. systemd-tmpfiles removes old files there, except for those with the sticky bit. */
+const RECORD_MODE = 0o1600
 const DOUBTED = 'doubted'
 /** A list of doubted files that outgrows this, with about 200,000 of them, loses its earlier half. */
 const MAX_DOUBTED_BYTES = 8 * 1024 * 1024
@@ -111,6 +122,11 @@ const DECIMAL = /^-?\d+$/
 /** The entry that `found` still looks like. Before a file is removed, local-changes.ts takes a closer look. */
 export function findDelivered(entries: readonly DeliveredEntry[], found: Look, target?: string): DeliveredEntry | undefined {
   return entries.find((entry) => matchesStamp(entry, found, target))
+}
+
+/** Whether the record's own source has written a path. */
+export function isOfSource(record: Delivered | undefined, path: string): boolean {
+  return record?.entries.get(path)?.some(({ isForeign }) => isForeign !== true) === true
 }
 
 /** Whether `found` has the entry's kind, and its size and mtime or its target. */
@@ -242,7 +258,7 @@ export class DeliveredRecords {
       const first = headLine(dest, head, await copyLines(lines, append))
       await handle.write(first, 0, first.length, 0)
     }
-    await writeAside(join(this.#directory, name), fill, { isDurable })
+    await writeAside(join(this.#directory, name), fill, { isDurable, mode: RECORD_MODE })
     sizes.delete(name)
     sizes.set(name, bytes)
     await this.#forget(sizes)
@@ -288,8 +304,9 @@ export class OpenRecord {
   readonly #doubted: ReadonlySet<string>
 
   constructor(bytes: RecordBytes, first: FirstLine, start: number, doubted: ReadonlySet<string>) {
-    const { content, isBegun, at, mark, hasSeveralSources, mount } = first
-    this.head = { content, isBegun, at, mark, ...(hasSeveralSources && { hasSeveralSources }), ...(mount !== undefined && { mount }) }
+    const { content, isBegun, isPartial, at, mark, hasSeveralSources, sourceIds, mount } = first
+    const origin = { ...(hasSeveralSources && { hasSeveralSources }), ...(Array.isArray(sourceIds) && { sourceIds }) }
+    this.head = { content, isBegun, ...(isPartial && { isPartial }), at, mark, ...origin, ...(mount !== undefined && { mount }) }
     this.#bytes = bytes
     this.#first = first
     this.#start = start
@@ -436,13 +453,13 @@ export function recordNameOf(dest: string): string {
   return createHash('sha256').update(pathToBytes(dest)).digest('hex').slice(0, 40)
 }
 
-type Row = [path: string, kind: DeliveredEntry['kind'], mode: number, mark: Mark | null, ...rest: (string | number | null)[]]
+type Row = [path: string, kind: DeliveredEntry['kind'], mode: number, mark: Mark | 'foreign' | null, ...rest: (string | number | null)[]]
 
 /** New fields go to the end of a line, where an earlier version ignores them. */
 export function formatLine(path: string, entry: DeliveredEntry): string {
   const { kind, mode, mark, stamp, rangeId, checksum, hash, target, givenMode, ownMode } = entry
   // In an array, JSON writes undefined as null.
-  const row: unknown[] = [path, kind, mode, mark]
+  const row: unknown[] = [path, kind, mode, mark ?? (entry.isForeign === true ? 'foreign' : undefined)]
   if (kind === 'symlink') row.push(target ?? '')
   if (kind === 'file') row.push(stamp?.bytes, stamp?.inode, stamp?.mtimeNs, stamp?.ctimeNs, rangeId, checksum)
   if (kind === 'file' || kind === 'directory') row.push(givenMode, ownMode)
@@ -469,7 +486,8 @@ function parseLine(line: string, start: number, end: number): RecordLine | undef
       path: row[0],
       kind,
       mode: row[2],
-      mark: row[3] ?? undefined,
+      mark: row[3] === 'foreign' ? undefined : (row[3] ?? undefined),
+      ...(row[3] === 'foreign' && { isForeign: true }),
       stamp,
       rangeId,
       checksum,

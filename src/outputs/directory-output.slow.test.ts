@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { OutputFailure } from './failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
+import { Sweep } from './phases/sweep.ts'
 import { koffi } from './testing/attributes.ts'
 import { mount, SampleHost, stagesOf, temporaryDirectory, treeOf, type Files, type SampleSource } from './testing/sample-source.ts'
 
@@ -144,7 +145,8 @@ test('when the record is lost, damaged or from another machine, no file is remov
   assert.deepEqual(listed(site), { a: 'v1', b: 'v2' })
   const [name = ''] = fs.readdirSync(records)
   fs.truncateSync(join(records, name), fs.statSync(join(records, name)).size - 10)
-  assert.match(String((await deliver({ c: 'v3' })).files.warnings), /is damaged, so old ones stay/)
+  await assert.rejects(deliver({ c: 'v3' }), /old-files-stay/)
+  await deliver({ c: 'v3' }, { placing: { allow: ['old-files-stay'] } })
   assert.deepEqual(listed(site), { a: 'v1', b: 'v2', c: 'v3' })
   // Now the record is intact but describes other files, as on a machine that was cloned from an image.
   fs.rmSync(join(site, 'c'))
@@ -153,13 +155,30 @@ test('when the record is lost, damaged or from another machine, no file is remov
   assert.equal(fs.readFileSync(join(site, 'c'), 'utf8'), 'of this machine')
 })
 
+test('a delivery with delete that is interrupted does not hide the files which another user has delivered', async (context) => {
+  const { site, host, deliver } = makeBed(context)
+  fs.mkdirSync(site)
+  fs.writeFileSync(join(site, 'dropped'), 'v1')
+  const sweep = context.mock.method(Sweep.prototype, 'run', () =>
+    Promise.reject(Object.assign(new Error('EIO'), { code: 'EIO', errno: -5, syscall: 'unlink' })),
+  )
+  await assert.rejects(deliver({ a: 'v2' }, { placing: { delete: true }, otherUsers: [0] }))
+  sweep.mock.restore()
+  // The stage is gone, and an agent would forget its name at the next start.
+  host.asides.clear()
+  await assert.rejects(deliver({ a: 'v3' }), /old-files-stay/)
+  await deliver({ a: 'v3' }, { placing: { delete: true } })
+  fs.writeFileSync(join(site, 'own'), 'own')
+  await deliver({ a: 'v4' })
+  assert.deepEqual(listed(site), { a: 'v4', own: 'own' })
+})
+
 test('with delete, everything that the source lacks is removed', async (context) => {
   const { site, deliver } = makeBed(context)
   fs.mkdirSync(join(site, 'a', 'b'), { recursive: true })
   for (const name of ['x', 'a/y', 'a/b/z']) fs.writeFileSync(join(site, name), '')
-  const { files } = await deliver({ 'a/new': 'v1' }, { placing: { delete: true } })
-  const { warnings, ...counts } = files
-  assert.deepEqual([counts, warnings?.length], [{ written: 1, unchanged: 0, removed: 3, changedHere: 0 }, 1])
+  const { files } = await deliver({ 'a/new': 'v1' }, { placing: { delete: true, maxDelete: '100%' } })
+  assert.deepEqual(files, { written: 1, unchanged: 0, removed: 3, changedHere: 0 })
   assert.deepEqual(listed(site), { 'a/': '', 'a/new': 'v1' })
 })
 
@@ -283,7 +302,7 @@ test('a plain delivery into a release neither writes nor removes through its lin
   await deliver({ 'data/db': 'rows' })
   fs.writeFileSync(join(root, '.polycast-releases.json'), '{}')
   for (const path of ['data/db', 'db']) await assert.rejects(deliver({ [path]: 'sample' }), { message: 'dest-behind-release-link' })
-  await deliver({ index: 'v2' })
+  await deliver({ index: 'v2' }, { placing: { allow: ['dest-has-releases'] } })
   assert.deepEqual(listed(shared), { db: 'rows' })
 })
 

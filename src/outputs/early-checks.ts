@@ -4,9 +4,11 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path/posix'
-import { Directory } from './disk/directory.ts'
+import { allows } from '../core/lib/hazards/hazard-table.ts'
+import { Directory, isWithin } from './disk/directory.ts'
 import { about, notWritable, OutputFailure } from './failures.ts'
 import { lookAt, type Look } from './disk/look.ts'
+import { absentDisks } from './mounts/absent-disks.ts'
 import { Mounts } from './mounts/mounts.ts'
 import type { Placing } from './placing.ts'
 import { orderedRights } from './disk/rights.ts'
@@ -25,11 +27,18 @@ export async function checkDestination(path: string, isTree: boolean | undefined
       const found = await lookAt(parent.at(name))
       const real = join(parent.real, name)
       if (found !== undefined) checkKind(real, found, isTree)
-      if (found?.kind === 'directory' && placing.replace === true) checkUnmounted(real, Mounts.read())
+      // An excluded mount stays, and the directory is then updated file by file.
+      if (found?.kind === 'directory' && placing.replace === true && placing.spare === undefined) checkUnmounted(real, Mounts.read())
       // An existing file may already match the content. The directory then need not be writable.
       if (found === undefined) await pooled.access(parent.at('.'), fs.constants.W_OK)
     }),
   )
+}
+
+/** Refuses a path below the mount point of an absent disk, before a directory is made there. */
+export async function checkDiskIsThere(path: string, placing: Placing | undefined): Promise<void> {
+  const point = allows(placing, 'disk-not-mounted') ? undefined : (await absentDisks(Mounts.read())).find((one) => isWithin(one, path))
+  if (point !== undefined) throw OutputFailure.refused({ code: 'disk-not-mounted', params: { path: point } })
 }
 
 /** Refuses to replace a special file, or to replace a directory with a file. */

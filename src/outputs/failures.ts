@@ -3,14 +3,16 @@
  * parameters, or the path at which a system call failed.
  */
 import type { TreeEntry } from '../core/content/tree.ts'
+import type { HazardRefusal } from '../core/lib/hazards/hazard-table.ts'
 import { errorCode } from '../core/lib/unknown-values.ts'
 
 /** Rows of the table of errors that outputs name, with their params. */
 export type Refusal =
+  | HazardRefusal
   | { readonly code: 'dest-exists' | 'dest-exists-as-directory' | 'dest-missing-directory'; readonly params: { readonly path: string } }
   | {
       readonly code: 'dest-not-writable'
-      readonly params: { readonly path: string; readonly reason: string; readonly variant?: 'link' | 'overtaken' }
+      readonly params: { readonly path: string; readonly reason: string; readonly variant?: 'link' | 'overtaken' | 'other-kind' }
     }
   | { readonly code: 'dest-behind-release-link'; readonly params: { readonly path: string; readonly target: string } }
   | { readonly code: 'dest-outside-root'; readonly params: { readonly path: string; readonly roots: string; readonly variant: 'link' } }
@@ -38,7 +40,7 @@ export class OutputFailure extends Error {
   }
 
   static refused(refusal: Refusal, cause?: unknown): OutputFailure {
-    const path = 'path' in refusal.params ? refusal.params.path : undefined
+    const path = 'path' in refusal.params ? String(refusal.params.path) : undefined
     return new OutputFailure(refusal.code, refusal, path, cause)
   }
 
@@ -50,6 +52,17 @@ export class OutputFailure extends Error {
 /** A destination, or something in it, that cannot be written, and why. */
 export function notWritable(path: string, reason: string, cause?: unknown): OutputFailure {
   return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason } }, cause)
+}
+
+/** An entry that may not go is in the place of one of another kind. */
+export function inTheWay(path: string, reason: string): OutputFailure {
+  return OutputFailure.refused({ code: 'dest-not-writable', params: { path, reason, variant: 'other-kind' } })
+}
+
+/** An entry of a destination that the source lacks, and that cannot be removed. `path` is below `dest`. */
+export function cannotRemove(dest: string, path: string): OutputFailure {
+  const reason = `the source lacks ${path}, and this user may not remove it: it is read-only, immutable or another user's (--exclude spares it)`
+  return notWritable(dest, reason)
 }
 
 /** This writer has lost the destination's lock. */

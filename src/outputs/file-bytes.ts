@@ -13,6 +13,8 @@ import type { OutputSource, Range } from './output-source.ts'
 export type ByteReader = Pick<OutputSource, 'readBytes' | 'readPieces' | 'wrote'>
 
 const PIECE_BYTES = 4 * 1024 * 1024
+/** For work on many files at once, of any size. */
+const SMALL_PIECE_BYTES = 256 * 1024
 
 /** Runs `write`, which fills a file, and then syncs the file. */
 export async function writeSynced(
@@ -118,6 +120,24 @@ export async function checksumOf(handle: FileHandle, bytes: number): Promise<num
   let checksum = 0
   for (let at = 0; at < bytes; at += PIECE_BYTES) checksum = crc32(await readAll(handle, buffer.subarray(0, bytes - at), at), checksum)
   return checksum
+}
+
+/** Whether two opened files have the same bytes. */
+export async function haveSameBytes(first: FileHandle, second: FileHandle): Promise<boolean> {
+  const buffers = [Buffer.allocUnsafe(SMALL_PIECE_BYTES), Buffer.allocUnsafe(SMALL_PIECE_BYTES)] as const
+  for (let at = 0; ; at += SMALL_PIECE_BYTES) {
+    const piece = await readAll(first, buffers[0], at)
+    if (!piece.equals(await readAll(second, buffers[1], at))) return false
+    if (piece.length < SMALL_PIECE_BYTES) return true
+  }
+}
+
+/** Fills a new, empty file from another. Blocks of zeros become holes. */
+export async function copyBytes(from: FileHandle, to: FileHandle): Promise<void> {
+  const buffer = Buffer.allocUnsafe(SMALL_PIECE_BYTES)
+  let at = 0
+  for (let piece; (piece = await readAll(from, buffer, at)).length > 0; at += piece.length) await writeSparse(to, piece, at)
+  await to.truncate(at)
 }
 
 /** Fills a buffer from a file, and returns the filled part, which is shorter if the file ends early. */

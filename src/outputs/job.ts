@@ -1,12 +1,13 @@
 /** The types of one output: its job, which all phases share, and its steps. */
 import type { FileHandle } from 'node:fs/promises'
 import { join } from 'node:path/posix'
-import type { Delivered, DeliveredEntry, DeliveredRecords, Mark } from './delivered.ts'
+import type { Delivered, DeliveredEntry, DeliveredRecords, Mark, OpenRecord } from './delivered.ts'
 import type { Directories, Directory, Roots } from './disk/directory.ts'
 import { MIN_BATCH_ENTRIES, runBatchHere, runBatchInPool, type RunBatch } from './disk/file-batches.ts'
 import type { Look } from './disk/look.ts'
 import type { Looks } from './disk/looks.ts'
 import type { Mounts } from './mounts/mounts.ts'
+import type { NativePath } from './native-path.ts'
 import type { OutputSource } from './output-source.ts'
 import type { Entries, PlannedEntry } from './phases/planned-entries.ts'
 import type { FileAttributes, Placing } from './placing.ts'
@@ -26,6 +27,8 @@ export interface OutputHost {
   /** Whether a name in a directory (its real path) is one that outputs must not touch. */
   isReserved(realParent: string, name: string): boolean
   readonly records: DeliveredRecords | undefined
+  /** Whether a file has the bytes of a content, by that content's manifest. Undefined if the host lacks it, or cannot read the file. */
+  readonly isContent?: (id: string, path: NativePath) => Promise<boolean | undefined>
   /** Receives the events that are worth logging. */
   tell(event: OutputEvent): void
   /** Follows the writing of a file, to write it back early. Without this, a file goes to the disk when it is synced. */
@@ -40,6 +43,8 @@ export type OutputEvent =
   | { readonly what: 'replacing'; readonly path: string; readonly removes: number }
   // Delivered files that the source now lacks were kept, because they were changed locally.
   | { readonly what: 'kept'; readonly path: string; readonly files: number }
+  // The machine's own or edited files were saved before they were replaced or removed.
+  | { readonly what: 'rescued'; readonly path: string; readonly files: number; readonly folder: string }
   // The record could not be written, so the delivered files count as the machine's own.
   | { readonly what: 'unrecorded'; readonly path: string; readonly reason: string }
 
@@ -68,8 +73,15 @@ export interface Job {
   readonly old: OldDirectory | undefined
   /** See `OutputRequest.similar`. */
   readonly similar: readonly string[]
-  /** The member keeps records of its deliveries, and has none for this destination. */
-  readonly isFirst: boolean
+  readonly isGet: boolean
+  /** The destination has a record that cannot be read. */
+  readonly isListDamaged: boolean
+  /** See `OutputRequest.otherUsers`. */
+  readonly otherUsers: readonly number[]
+  /** See `OutputRequest.keepsNoList`. */
+  readonly keepsNoList: boolean
+  /** See `OutputRequest.rescueRoots`. */
+  readonly rescueRoots?: readonly string[] | undefined
   /** For `PlacedFiles.warnings`. */
   readonly warnings: string[]
 }
@@ -137,6 +149,11 @@ export function splitPath(path: string): [directory: string, name: string] {
   return slash < 0 ? ['', path] : [path.slice(0, slash), path.slice(slash + 1)]
 }
 
+/** The first name of a relative path. */
+export function topOf(path: string): string {
+  return path.split('/', 1)[0]!
+}
+
 /** The entries that were set aside as unchanged. */
 export interface Unchanged {
   /** How many of them are files. */
@@ -160,8 +177,8 @@ export interface OldDirectory {
    * already have delivered the same content.
    */
   readonly mayBeEqual: boolean
-  /** Reads the lines of its record. */
-  lines(): AsyncIterable<Uint8Array> | Iterable<Uint8Array>
+  /** Undefined if it has none that can be trusted. */
+  readonly record: OpenRecord | undefined
 }
 
 /** Follows the writes to one file, so that they reach the disk while more are made. */

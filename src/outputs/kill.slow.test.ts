@@ -33,7 +33,8 @@ function found(directory: string): Record<string, string> {
 
 test('an output that is killed at any call leaves whole files, and the next one finishes it and counts all changes', async (context) => {
   const [site, records] = [join(temporaryDirectory(context), 'site'), temporaryDirectory(context)]
-  const deliver = (version: number) => writeOutput(treeOf(versionFiles(version)), site, { overwrite: true }, new SampleHost(records))
+  const options = { overwrite: true, rescueRoots: [join(site, '../rescued')] }
+  const deliver = (version: number) => writeOutput(treeOf(versionFiles(version)), site, options, new SampleHost(records))
   await deliver(0)
   fs.writeFileSync(join(site, 'mine'), 'of this machine')
   const calls = runUntil(0, [site, records, '1'])
@@ -47,6 +48,6 @@ test('an output that is killed at any call leaves whole files, and the next one 
     assert.equal(between.filter(([name]) => name.startsWith('same/')).length, 4)
     const { files } = await deliver(version)
     assert.deepEqual(found(site), { ...versionFiles(version), mine: 'of this machine' }, `call ${call}`)
-    assert.deepEqual([files.written + files.unchanged, files.changedHere], [12, 0], `call ${call}`)
+    assert.deepEqual([files.written + files.unchanged, files.changedHere, files.rescued], [12, 0, undefined], `call ${call}`)
   }
 })

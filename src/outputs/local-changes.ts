@@ -7,7 +7,7 @@ import * as fs from 'node:fs'
 import { findDelivered, matchesStamp, type Delivered, type DeliveredEntry } from './delivered.ts'
 import { closing } from './disk/closing.ts'
 import { readLink } from './disk/directory.ts'
-import { isReliable, type Look } from './disk/look.ts'
+import { hasSameBytes, isReliable, isSame, type Look } from './disk/look.ts'
 import { errnoName } from './failures.ts'
 import { checksumOf } from './file-bytes.ts'
 import type { NativePath } from './native-path.ts'
@@ -33,13 +33,35 @@ export async function compareWithRecord(record: Delivered | undefined, path: str
   return checksums.includes(checksum) ? 'same' : 'other'
 }
 
+/** Whether a file has the very stamp that the record has for its path. */
+export function isUntouched(record: Delivered | undefined, path: string, found: Look): boolean {
+  return record?.entries.get(path)?.some(({ stamp }) => stamp !== undefined && isSame(found, stamp, record.at)) === true
+}
+
+/** Whether an entry has the bytes that a delivery has written to its path. A file that was touched or copied back still has them. */
+export async function hasDeliveredBytes(record: Delivered | undefined, path: string, at: NativePath, found: Look): Promise<boolean> {
+  const sized = record?.entries.get(path)?.filter(({ stamp }) => stamp?.bytes === found.bytes) ?? []
+  const checksums = found.kind === 'file' ? sized.flatMap(({ checksum }) => checksum ?? []) : []
+  const checksum = checksums.length === 0 ? undefined : await readChecksum(at, found.bytes)
+  return checksum === undefined ? (await compareWithRecord(record, path, at, found)) === 'same' : checksums.includes(checksum)
+}
+
+/**
+ * Judges a file without a checksum, which is a large one that an agent has moved into place. Only its ctime shows an edit that keeps the
+ * size and mtime. A chmod then counts as an edit too, which costs a rescue and loses nothing.
+ */
+export function hasRecordedTimes({ stamp }: DeliveredEntry, found: Look): boolean {
+  return stamp !== undefined && hasSameBytes(found, stamp) && stamp.ctimeNs === found.ctimeNs
+}
+
 /** Whether a file that is in doubt has its recorded stamp, and lacks its bytes. Without a recorded checksum the doubt decides. */
 export async function isDamaged(entries: readonly DeliveredEntry[], at: NativePath, found: Look): Promise<boolean> {
   const ours = findDelivered(entries, found)
   return ours !== undefined && (ours.checksum === undefined || ours.checksum !== (await readChecksum(at, found.bytes)))
 }
 
-async function readChecksum(path: NativePath, bytes: number): Promise<number | undefined> {
+/** Undefined if the file cannot be read. */
+export async function readChecksum(path: NativePath, bytes: number): Promise<number | undefined> {
   try {
     return await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), (handle) => checksumOf(handle, bytes))
   } catch (error) {

@@ -15,7 +15,7 @@ import type { OutputSource } from './output-source.ts'
 import { followLinks } from './phases/entry-steps.ts'
 import { Entries } from './phases/planned-entries.ts'
 import { divideByChange, NONE_UNCHANGED } from './phases/unchanged.ts'
-import { readOld } from './phases/whole-directory.ts'
+import { findExcluded, readOld } from './phases/whole-directory.ts'
 import type { OutputRequest, Placing } from './placing.ts'
 import { ReadOnly } from './read-only.ts'
 import { joinRecords, relatedPaths } from './phases/related-records.ts'
@@ -47,17 +47,15 @@ export async function withJob<T>(
   const mayReplace = options.overwrite === true
   const isReplacing =
     ordered.replace === true && tree !== undefined && mayReplace && (await lookAt(place.parent.at(place.name)))?.kind === 'directory'
-  if (isReplacing && (await isMountedElsewhere(path)))
-    warnings.push(
-      `${path} is updated file by file, as with --delete, because a container or a mount would be left with the old, empty directory`,
-    )
+  const hindrance = isReplacing ? await hindranceToReplacing(place, ordered) : undefined
+  if (hindrance !== undefined) warnings.push(`${path} is updated file by file, because ${hindrance}`)
   // Replacing the directory whole would lose the spared paths.
-  const placing = ordered.replace === true && newer.length + warnings.length > 0 ? inPlace(ordered) : ordered
+  const placing = ordered.replace === true && (newer.length > 0 || hindrance !== undefined) ? inPlace(ordered) : ordered
   const rights = await orderedRights(placing, options.umask ?? 0, path)
   const entries = new Entries(source.totalBytes, tree, attributes)
   const spared = isRoot(place) ? [...newer, ...(await sparedInRoot(place, entries, placing))] : newer
   spareEntries(entries, spared)
-  const { similar = [] } = options
+  const { similar = [], otherUsers = [], keepsNoList = false } = options
   const mounts = Mounts.read()
   const record = await host.records?.open(path)
   const known = {
@@ -71,9 +69,12 @@ export async function withJob<T>(
     entries,
     mayReplace,
     similar,
+    rescueRoots: options.rescueRoots,
     warnings,
     mounts,
-    isFirst: host.records !== undefined && record === undefined,
+    isGet: options.isGet === true,
+    otherUsers,
+    keepsNoList,
   }
   try {
     const isWhole = isReplacing && placing.replace === true
@@ -82,17 +83,22 @@ export async function withJob<T>(
     const found = {
       unchanged: NONE_UNCHANGED,
       old: undefined,
-      ...(joined ? { before: joined, isFirst: false } : await (isWhole ? readOld(known, record) : divideByChange(known, record))),
+      ...(joined ? { before: joined } : await (isWhole ? readOld(known, record) : divideByChange(known, record))),
     }
-    const removesByRecord = tree !== undefined && placing.delete !== true && placing.replace !== true && !place.isRelease
-    if (removesByRecord && found.before === undefined && host.records?.hasFile(path) === true)
-      warnings.push(`the list of the files that were delivered to ${path} is damaged, so old ones stay; send with --delete to remove them`)
+    const isListDamaged = tree !== undefined && found.before === undefined && host.records?.hasFile(path) === true
     const before = deliveredButSpared(found.before, spared)
-    const job = { ...known, ...found, before, readOnly: new ReadOnly(place.name, before, entries, isRoot(place)) }
+    const job = { ...known, ...found, before, isListDamaged, readOnly: new ReadOnly(place.name, before, entries, isRoot(place)) }
     return await work(job).finally(() => (job.old ?? job.unchanged).looks.free())
   } finally {
     await record?.close()
   }
+}
+
+/** Why an existing directory has to stay, worded to follow "because". */
+async function hindranceToReplacing(place: Destination, placing: Placing): Promise<string | undefined> {
+  if (await isMountedElsewhere(shownPath(place, ''))) return 'a container or a mount would be left with the old, empty directory'
+  const excluded = await findExcluded(place, placing)
+  return excluded && `the excluded ${excluded} stays in it`
 }
 
 /** Undefined unless a related record adds to the destination's own. */
@@ -115,7 +121,9 @@ async function withRelated(
 
 /** The placing that gives the same files as `replace`, by changing the directory file by file. */
 export function inPlace(placing: Placing = {}): Placing {
-  return { ...placing, replace: false, delete: true }
+  // The order has not asked for `delete`, so it is not refused for that.
+  const allow = placing.delete === true ? {} : { allow: [...(placing.allow ?? []), 'delete-removes-most'] }
+  return { ...placing, replace: false, delete: true, ...allow }
 }
 
 /** Runs `work` while the destination's parent and the directories below it are open. */

@@ -74,38 +74,28 @@ test(
   },
 )
 
-test('a plain delivery into a release warns that it changes the release in place', async (context) => {
+test('a plain delivery may not change a release in place, and a get may', async (context) => {
   const { root, write } = makeBed(context)
   fs.mkdirSync(join(root, 'releases/1'), { recursive: true })
   fs.writeFileSync(join(root, '.polycast-releases.json'), '')
   fs.symlinkSync('releases/1', join(root, 'current'))
-  const warnings = async (): Promise<string> =>
-    (await write(treeOf({ index: 'new' }), join(root, 'current'))).files.warnings?.join() ?? 'none'
-  assert.match(await warnings(), /releases\/1 belongs to a release, which is changed in place/)
-  assert.equal(await warnings(), 'none')
+  const deliver = (options?: OutputOptions): Promise<unknown> => write(treeOf({ index: 'new' }), join(root, 'current'), options)
+  await assert.rejects(deliver(), /dest-has-releases/)
+  await deliver({ isGet: true })
+  // A delivery that changes nothing does no harm.
+  await deliver()
 })
 
-test('a user other than root is warned when a replaced program loses its capabilities', onlyRoot, (context) => {
+test('a user other than root is refused when a replaced program would lose its capabilities', onlyRoot, (context) => {
   const root = temporaryDirectory(context)
   const order = { dest: join(root, 'server'), records: join(root, 'records') }
   fs.chownSync(root, NOBODY, NOBODY)
   asNobody({ ...order, source: 'v1', placing: { mode: '0755' } })
   if (koffi === undefined || spawnSync('setcap', ['cap_net_bind_service=ep', order.dest]).status !== 0)
     return context.skip('NOT RUN: it needs koffi, setcap and a file system with capabilities')
-  assert.match(asNobody({ ...order, source: 'v2' }).files?.warnings?.join() ?? 'none', /server loses its capabilities/)
-  assert.equal(asNobody({ ...order, source: 'v3' }).files?.warnings, undefined)
-})
-
-test('when delete removes most of a directory that no delivery has written, the output warns', async (context) => {
-  const { root, write } = makeBed(context)
-  const warningsAt = async (dest: string, others: readonly string[]): Promise<string> => {
-    fs.mkdirSync(join(root, dest), { recursive: true })
-    for (const name of ['index', ...others]) fs.writeFileSync(join(root, dest, name), 'of the machine')
-    const { files } = await write(treeOf({ index: 'new' }), join(root, dest), { placing: { delete: true } })
-    return files?.warnings?.join() ?? 'none'
-  }
-  assert.match(await warningsAt('www', ['shop', 'blog']), /^--delete takes 2 of the 3 files of .*www, which Polycast has never written/)
-  assert.deepEqual([await warningsAt('www', ['shop', 'blog']), await warningsAt('half', ['old'])], ['none', 'none'])
+  assert.match(String(asNobody({ ...order, source: 'v2' }).error), /access-lost.*its capabilities/)
+  assert.equal(asNobody({ ...order, source: 'v2', placing: { allow: ['access-lost'] } }).error, undefined)
+  assert.equal(asNobody({ ...order, source: 'v3' }).error, undefined)
 })
 
 test('an unprivileged output does not inherit the set-id bits of the files that it replaces', async (context) => {
@@ -337,7 +327,7 @@ test('a file that is protected from changes is found before anything is written,
       await assert.rejects(write(next, site), refusedAs('dest-not-writable', /protected from changes/))
       const texts = ['a', 'log', 'z'].map((name) => fs.readFileSync(join(site, name), 'utf8'))
       assert.deepEqual(texts, ['v1', 'v1', 'v1'])
-      if (sign === 'i') assert.deepEqual((await write(treeOf({ a: 'v2', z: 'v2' }), site)).files.left, { count: 1, paths: ['log'] })
+      if (sign === 'i') await assert.rejects(write(treeOf({ a: 'v2', z: 'v2' }), site), refusedAs('dest-not-writable', /lacks log/))
     } finally {
       protect(`-${sign}`, 'log')
     }

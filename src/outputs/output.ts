@@ -8,6 +8,7 @@
  *   output-lock.ts  keeps other members away from a destination that they share
  *   staging.ts      writes the new files beside their destinations
  *   early-stage.ts  does that while the content still arrives, for a new destination
+ *   rescue.ts       saves the machine's own and edited files that would be lost
  *   commit.ts       renames them into place, and removes the files of earlier deliveries that the content lacks
  *
  * The destination's parent directory is opened once, and everything happens relative to it (directory.ts). Links are followed below `roots`
@@ -26,19 +27,12 @@ import { shownPath, type Job, type OutputHost, type Step } from './job.ts'
 import type { NativePath } from './native-path.ts'
 import { atDestination, inPlace, readTree, withJob, type Destination, type OutputOptions } from './open-job.ts'
 import type { OutputSource, Range } from './output-source.ts'
-import type { PlacedFiles } from './placing.ts'
+import type { PlacedFiles, Rescued } from './placing.ts'
+import { rescue } from './rescue/rescue.ts'
 import { checkRoom } from './phases/needed-room.ts'
-import {
-  checkFeasible,
-  checkRemovalLimit,
-  hasChanges,
-  isCurrent,
-  makePlan,
-  meetsOthersFiles,
-  warningOfRemovals,
-  type Plan,
-} from './phases/plan.ts'
-import { warningsOfChanges, warningsOfMounts } from './phases/plan-warnings.ts'
+import { checkFeasible, checkRemovalLimit, hasChanges, isCurrent, makePlan, meetsOthersFiles, type Plan } from './phases/plan.ts'
+import { factsOf } from './hazards/job-facts.ts'
+import { checkHazards } from './hazards/plan-hazards.ts'
 import { inherit } from './disk/rights.ts'
 import { finishFile, Staging } from './phases/staging.ts'
 import { outputTurns } from './locks/place-turns.ts'
@@ -140,10 +134,8 @@ class Output {
     // If the early stage could not be used, the plan may have counted it as part of the destination. So the plan is made again without it.
     if (this.#early !== undefined && staged === undefined) return undefined
     checkRemovalLimit(job, plan)
+    await checkHazards(await factsOf(job, plan))
     await checkFeasible(job, plan)
-    const warning = warningOfRemovals(job, plan)
-    if (warning !== undefined) job.warnings.push(warning)
-    job.warnings.push(...(await warningsOfMounts(job)))
     // A delivery that changes nothing takes no lock, so programs that watch the destination notice nothing.
     if (hasChanges(job, plan) && (await this.#lock.take())) {
       // An early stage makes the whole directory, so the names that it writes to tell all.
@@ -152,7 +144,6 @@ class Output {
     }
     const awaySince = hasChanges(job, plan) ? await this.#lock.awaySince(job.old === undefined) : undefined
     if (awaySince !== undefined && meetsOthersFiles(job, plan, awaySince)) throw overtaken(shownPath(job, ''))
-    if (hasChanges(job, plan)) job.warnings.push(...(await warningsOfChanges(job, plan.steps)))
     try {
       return await carryOut(job, plan, this.#lock, staged)
     } catch (error) {
@@ -181,7 +172,7 @@ async function carryOut(job: Job, plan: Plan, lock: OutputLock, staged?: Staging
   const { steps } = plan
   if (job.old !== undefined) job.host.tell({ what: 'replacing', path: shownPath(job, ''), removes: plan.removals.files.count })
   const staging = staged ?? new Staging(job)
-  const commit = (final: Plan = plan): Promise<PlacedFiles> => new Commit(job, final, staging, lock).run()
+  const commit = (final: Plan = plan, rescued?: Rescued): Promise<PlacedFiles> => new Commit(job, final, staging, lock, rescued).run()
   try {
     await staging.prepare(steps)
     if (staged === undefined) await source.detach?.(rangesOf(job, steps, 'make'), false)
@@ -191,8 +182,10 @@ async function carryOut(job: Job, plan: Plan, lock: OutputLock, staged?: Staging
     // A single file is cloned or moved from the store if possible. Neither takes disk space, so this comes before the check for room.
     if (staged === undefined && source.treeBytes === 0 && first?.action === 'make') {
       if (await staging.cloneFile(first)) return { method: 'reflink', files: await commit() }
+      // A move replaces the old file at once. If the move is not possible, the commit finds this copy and makes no second one.
+      const rescued = await rescue(job, plan)
       if (await takeCopy(job, first, staging))
-        return { method: 'move', files: await commit({ ...plan, steps: [{ ...first, action: 'given' }] }) }
+        return { method: 'move', files: await commit({ ...plan, steps: [{ ...first, action: 'given' }] }, rescued) }
     }
     if (staged === undefined) await checkRoom(job, steps, true).then(() => staging.make(steps))
     return { method: 'copy', files: await commit() }

@@ -14,7 +14,7 @@ export interface Placing {
   times?: boolean
   /** A directory loses everything that the source lacks, not only files of earlier deliveries. */
   delete?: boolean
-  /** A directory is replaced whole, in one step. */
+  /** A directory is replaced whole, in one step. With `delete` too, its own, edited and excluded files are discarded. */
   replace?: boolean
   /** The most files and links that may be removed: a number, or a share such as `10%`. With more, nothing is changed. */
   maxDelete?: string
@@ -22,9 +22,25 @@ export interface Placing {
   spare?: readonly string[]
   /** The content is the fingerprints of the source. Nothing is written, and the receipt has a preview. */
   dryRun?: true
+  /** The codes of the hazards that the order allows (core/lib/hazards/hazard-table.ts). */
+  allow?: readonly string[]
+  /** The id of the source's path or URL (hazards/source-lineage.ts). An order of 0.6.0 has none. */
+  sourceId?: string
+  /** The source's name, with its final slash if it had one. Set if rsync would write elsewhere (hazards/misread-slashes.ts). */
+  typedName?: string
+  /** For a release: its destination was typed with a slash at the end. */
+  hasSlash?: true
+  /** For a release: the paths that are not shared any more, although the running release may link them. */
+  unshared?: readonly string[]
   /** No file inherits set-uid, set-gid or capabilities from the one that it replaces. The receiver decides this, not the order. */
   isUnprivileged?: true
 }
+
+/**
+ * The fields of a placing that only the checks for hazards read. An agent of 0.6.0 has no such checks, so it may ignore them, and they
+ * have a signature of their own.
+ */
+export const CHECK_FIELDS = ['allow', 'sourceId', 'typedName', 'hasSlash', 'unshared'] as const
 
 /** The attributes of the delivered file or directory itself at its source. Those of a directory's entries are in its tree. */
 export interface FileAttributes {
@@ -41,6 +57,8 @@ export interface OutputRequest {
   /** Replaces existing files. In a directory they are replaced one by one. */
   overwrite?: boolean
   placing?: Placing
+  /** A `get` asks for the output. It may write into a release, as hooks do. */
+  isGet?: true
   attributes?: FileAttributes
   /** The destination's real path must be below one of these directories, and links are followed there. If absent, it may be anywhere. */
   roots?: readonly string[]
@@ -54,6 +72,12 @@ export interface OutputRequest {
   followsFetch?: boolean
   /** Paths that may hold the same files, such as the release before. Equal files share their blocks where the file system can do that. */
   similar?: readonly string[]
+  /** The other users who have delivered to the destination since this one, each with a list of their own (ssh/shared/other-lists.ts). */
+  otherUsers?: readonly number[]
+  /** The list of delivered files does not outlast the command, as with `--ssh-clean`. So a missing list proves no first delivery. */
+  keepsNoList?: boolean
+  /** The folders that may take the machine's own files before they are replaced or removed, the best first. Without them none is saved. */
+  rescueRoots?: readonly string[]
   /** Set for a member. It takes the destination's lock before it changes anything, because other members may share the destination. */
   writer?: LockOwner
   /** For an order that the agent had begun before it restarted: when it had accepted it, in milliseconds since 1970; 0 if unknown. */
@@ -79,7 +103,9 @@ export interface PlacedFiles {
   removed: number
   /** The written files that had been changed on this machine since the last delivery. */
   changedHere: number
-  /** Entries that should have been removed and could not be. The new version is in place all the same. */
+  /** The machine's own and edited files that were replaced or removed. */
+  rescued?: Rescued
+  /** Entries that were moved out of the way and could not be removed. They lie in a directory named `.polycast-…`. */
   left?: PathList
   /** The files and directories that more users may read than before. */
   opened?: PathList
@@ -97,6 +123,11 @@ export interface PathList {
   paths: readonly string[]
 }
 
+/** Files that are kept outside their destination. Each has its whole real path below `folder`. */
+export interface Rescued extends PathList {
+  folder: string
+}
+
 /** The changes that an output would make to the files and symbolic links of a destination. */
 export interface Preview {
   /** Files and links that would be new. */
@@ -108,12 +139,12 @@ export interface Preview {
   unchanged: number
   /** Bytes of the written and replaced files that are not in their place yet. Fewer may travel, if the machine has them elsewhere. */
   lackingBytes: number
+  /** The machine's own and edited files that would be kept, in a new folder below this one. */
+  rescued?: Rescued
   /** Entries that should be removed and cannot be. */
   left?: PathList
   /** The files and directories that more users could read than before. */
   opened?: PathList
-  /** Set if `delete` would remove most of a directory that no delivery has written. */
-  warning?: string
 }
 
 /** How an output ended. */

@@ -1,4 +1,5 @@
 /** Spared paths: an output leaves them untouched, with everything in them. Newer deliveries wrote them, or they are excluded. */
+import { allows } from '../core/lib/hazards/hazard-table.ts'
 import type { Delivered, DeliveredEntry } from './delivered.ts'
 import type { Job } from './job.ts'
 import type { Entries } from './phases/planned-entries.ts'
@@ -38,16 +39,21 @@ export function deliveredButSpared(before: Delivered | undefined, spared: readon
   return { ...before, entries: new Map([...before.entries].filter(([path]) => !isSpared(spared, path))) }
 }
 
-/** The recorded entries that the content does not name: those that the order excludes, and the others. */
+/** The recorded entries that the content does not name: those that stay, being excluded or of another source, and the others. */
+export type Unnamed = Record<'dropped' | 'excluded', Delivered['entries']>
+
 export function findUnnamed({
   before,
   entries: named,
   placing,
-}: Pick<Job, 'before' | 'placing'> & { readonly entries: Pick<Entries, 'find'> }): Record<'dropped' | 'excluded', Delivered['entries']> {
+}: Pick<Job, 'before' | 'placing'> & { readonly entries: Pick<Entries, 'find'> }): Unnamed {
   const dropped = new Map([...(before?.entries ?? [])].filter(([path]) => named.find(path) === undefined))
   const excluded = new Map<string, readonly DeliveredEntry[]>()
+  const keepsForeign = placing.delete !== true && placing.replace !== true && !allows(placing, 'other-source')
   for (const [path, entries] of dropped) {
-    if (!entries.some(({ kind }) => isExcluded(placing, path, kind === 'directory' || kind === 'entered'))) continue
+    const stays = ({ kind, isForeign = false }: DeliveredEntry): boolean =>
+      (isForeign && keepsForeign) || isExcluded(placing, path, kind === 'directory' || kind === 'entered')
+    if (!entries.some(stays)) continue
     excluded.set(path, entries)
     dropped.delete(path)
   }

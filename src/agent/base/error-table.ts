@@ -5,6 +5,7 @@
  * A message is a template: `{name}` is filled from the params, whose names the compiler checks. `{?name}` may be left out. Control
  * characters in params are escaped. Only the param `lines`, which quotes the output of a program, keeps its line ends.
  */
+import { HAZARDS, type HazardRow } from '../../core/lib/hazards/hazard-table.ts'
 import { SUPPORTED_NODES } from '../../core/lib/runtime/node-versions.ts'
 
 /** One row of the table: the error's text, and how the API and the command line report it. */
@@ -33,14 +34,22 @@ export interface ErrorRow {
 const UNTRIED_PASSWORD =
   'A third wrong try could lock the account. Check the password. If only those hosts have another one, leave them out.'
 
+const IF_OFF_FOR_GOOD = `polycast forget NAME retires a machine that is gone for good. --allow absent-members ${HAZARDS['absent-members'].allowed}.`
+
+/** The hazards as errors. Each advice ends with the flag that lifts the refusal. */
+const HAZARD_ERRORS = Object.fromEntries(
+  Object.entries<HazardRow>(HAZARDS).map(([code, { check: _check, allowed, advice, variants = {}, ...row }]): [string, ErrorRow] => {
+    const withFlag = (text: string): string => `${text} --allow ${code} ${allowed}.`
+    const others = Object.entries(variants).map(([name, one]) => [name, { ...one, advice: withFlag(one.advice ?? advice) }] as const)
+    return [code, { ...row, advice: withFlag(advice), variants: Object.fromEntries(others), status: 409 }]
+  }),
+) as { readonly [Code in keyof typeof HAZARDS]: Omit<(typeof HAZARDS)[Code], 'check' | 'allowed'> & { readonly status: 409 } }
+
 /** Every error code of Polycast. Codes are stable: scripts match on them. */
 export const ERRORS = {
+  ...HAZARD_ERRORS,
+
   // Sources: where a content comes from when no node has it.
-  'source-empty': {
-    message: '{path} has no files to deliver, so the members would lose theirs.',
-    advice: 'Check the source, and the rules that exclude files. --allow-empty delivers it anyway.',
-    status: 409,
-  },
   'too-many-files': {
     message: '{path} has more than {limit} files or directories.',
     advice: 'Leave some out with --exclude, send it in parts or as an archive, or raise the option max-directory-files of this agent.',
@@ -82,6 +91,13 @@ export const ERRORS = {
   'source-failed': {
     message: 'The source {url} could not be fetched: {reason}.',
     advice: 'Check that the source is reachable from the machine that downloads it; then run the command again: received data is kept.',
+    variants: {
+      'has-last': {
+        advice:
+          'Run the command again when the source is back. Its last content is still {where}, and may be old: --stale-if-error takes it.',
+      },
+    },
+    details: ['where'],
     status: 502,
     isRetryable: true,
   },
@@ -174,6 +190,7 @@ export const ERRORS = {
   'image-not-found': {
     message: 'There is no image {name} {where}.',
     advice: 'List the images that this node has served to its container engine with: polycast image ls',
+    variants: { platform: { advice: 'Build the image for that platform. To run it by emulation, name its own platform with --platform.' } },
     status: 404,
   },
   'image-forbidden': {
@@ -196,6 +213,9 @@ export const ERRORS = {
         advice:
           'Send the result of docker save or podman save, or an OCI layout. The result of docker export is only a file system: docker import makes an image of it.',
       },
+      joined: {
+        advice: 'Send each archive by itself, or save all images with one command. For the last one alone, send the unpacked folder.',
+      },
       outside: { advice: 'Put the file itself in the place of the link, or write the archive again with docker save or podman save.' },
     },
     status: 422,
@@ -214,6 +234,11 @@ export const ERRORS = {
         advice: 'Remove it with: polycast image rm {name}',
       },
     },
+    status: 409,
+  },
+  'image-hidden': {
+    message: 'Engines here get a sent image for the name {name}, and would not see the one from the registry.',
+    advice: 'Remove the sent image with polycast image rm {name} --to SELECTOR, and pull again.',
     status: 409,
   },
   'image-limit': {
@@ -238,7 +263,10 @@ export const ERRORS = {
     adviceByStatus: {
       429: 'Wait until the rate limit ends, or log in on this machine with docker login or podman login: a login usually has a higher limit.',
     },
-    details: ['status'],
+    variants: {
+      'has-last': { advice: 'Pull again when the registry is back. The last known image of the tag may be old; to take it, pull {last}.' },
+    },
+    details: ['status', 'last'],
     status: 502,
     isRetryable: true,
   },
@@ -373,6 +401,18 @@ export const ERRORS = {
     },
     status: 500,
   },
+  'tags-unusable': {
+    message:
+      'The tags that polycast tags has set cannot be read from {path} or from its copy: {reason}. Selectors would miss this machine.',
+    advice: 'polycast members on another machine shows the last tags. Remove {path} and {path}.copy, and start the agent with these tags.',
+    variants: {
+      unfit: {
+        message: 'The configured tags do not fit beside those that polycast tags has set in {path}: {reason}.',
+        advice: 'Take back the change of the configuration. Then make room with polycast tags --delete, and change it again.',
+      },
+    },
+    status: 500,
+  },
   'disk-error': {
     message: 'A file system of this machine has failed: {reason}.',
     advice: 'Look for errors of its disks with dmesg, and repair or remount the one that has them.',
@@ -426,7 +466,8 @@ export const ERRORS = {
     variants: {
       'own-state': { advice: 'Nothing was changed there. Give a destination outside of the data directory, or below its folder files.' },
       'small-device': { advice: 'Nothing was written to it. Give a larger device.' },
-      'own-source': { advice: 'Nothing was changed there. Give another --dest, or send without --here.' },
+      'own-source': { advice: 'Nothing was changed there. Give another --dest, or add --no-here.' },
+      'other-kind': { advice: 'Nothing was changed there. Move it away, or add --delete, with --exclude for the files that have to stay.' },
       overtaken: { advice: 'Nothing was changed there. Send again if this is the version that you want.' },
       link: {
         advice: "Root follows a user's link only to that user's own files. Remove the link, or make it again as root if it is meant.",
@@ -519,16 +560,14 @@ export const ERRORS = {
     advice: 'Give a path below it, such as {path}/NAME. Or set dest-roots to the directory above it.',
     status: 409,
   },
-  'dest-has-releases': {
-    message: '{path} holds releases. Without --release the application would go on running the old one, and releases could be removed.',
-    advice:
-      'Nothing was changed there. Add --release. To write plain files there anyway, add --force; with --delete that also removes shared/.',
-    status: 409,
-  },
   'shared-path-missing': {
     message: 'The shared path {path} does not exist: {reason}.',
     advice: 'The node has not switched. Create the file there. For a directory that starts empty, end its --shared path with a slash.',
     variants: {
+      pattern: {
+        message: '--shared {path} looks like a pattern or a list, and {reason}.',
+        advice: 'The node has not switched. Give --shared once for each path. If an earlier release had this one, end it with --no-shared.',
+      },
       'other-disk': {
         message: 'The shared path {path} does not exist: {reason}.',
         advice: 'The node has not switched. Stop the application, copy its files to shared with cp -a, and send the release again.',
@@ -644,7 +683,8 @@ export const ERRORS = {
   },
   'hook-unknown': {
     message: 'This agent has no hook {name}; its hooks: {known}.',
-    advice: 'Add it to the option hooks of the receiving agent (--hook NAME=COMMAND). SIGHUP makes an agent reload its configuration.',
+    advice:
+      'Add it to the option hooks of the receiving agent (--hook NAME=COMMAND). SIGHUP makes an agent reload its configuration. A release inherits its hooks, unless you give --no-then or --no-before.',
     status: 404,
   },
   'hook-failed': {
@@ -845,10 +885,10 @@ export const ERRORS = {
   },
   'selector-empty': {
     message: 'The selector {selector} matches no live member{?stopped}.',
-    advice: 'List the members and their tags with: polycast members',
+    advice: 'List the members and their tags with: polycast members. For machines that come later, send with --standing.',
     variants: {
       'only-here': {
-        message: 'The selector {selector} matches only this machine, and an order leaves out the machine that it is given at.',
+        message: 'The selector {selector} matches only this machine, which this order leaves out.',
         advice: '--here includes it. List the members and their tags with: polycast members',
       },
     },
@@ -1230,6 +1270,9 @@ export const ERRORS = {
     advice:
       'polycast deliveries resume {id} continues with the other members, and polycast deliveries cancel {id} ends the delivery. Unless the delivery is an undo, polycast undo {id} rolls a release back.',
     variants: {
+      off: {
+        advice: `polycast deliveries resume {id} continues with the other members, and polycast deliveries cancel {id} ends the delivery. ${IF_OFF_FOR_GOOD}`,
+      },
       upgrade: {
         message: 'The delivery has paused: {failed} of {members} members failed; the limit is {allowed}: {names}.',
         advice:
@@ -1264,6 +1307,12 @@ export const ERRORS = {
     exitCode: 3,
     isRetryable: true,
   },
+  'deploy-overlapped': {
+    message: 'Another deploy has written to {path} while this one was still running, so the hosts may have different builds.',
+    advice: 'When both have ended, send the build that you want again.',
+    status: 409,
+    exitCode: 3,
+  },
   'dest-busy': {
     message: 'Timed out while {operator} was still deploying to {path} on {host}. Nothing was changed.',
     advice: 'Run the command again when that one has ended, or give a longer --timeout.',
@@ -1275,6 +1324,7 @@ export const ERRORS = {
     message: '{failed} of {members} members do not have it: {names}.',
     advice:
       'Each receipt says why, and polycast explain CODE says what to do. Fix the cause and send again: finished members download nothing. If members have switched to a release, polycast undo rolls them back.',
+    variants: { off: { advice: `Send again when those that are off are back, or with --standing. ${IF_OFF_FOR_GOOD}` } },
     status: 502,
     exitCode: 3,
     isRetryable: true,
@@ -1644,8 +1694,8 @@ export const ERRORS = {
     isRetryable: true,
   },
   'stream-incomplete': {
-    message: 'The stream may lack a part of the file, because the sending was interrupted: {reason}.',
-    advice: 'The rest was sent. If the stream has to be whole, send the file again.',
+    message: 'The stream may lack a part of its input, because the sending was interrupted: {reason}.',
+    advice: 'The rest was sent. If the stream has to be whole, send it again.',
     status: 502,
   },
   'stream-unplayable': {

@@ -49,11 +49,6 @@ export const LOG_CODES = {
     advice: 'Apply them with: polycast restart',
     page: 'docs/operating/cluster.md#configure-an-agent',
   },
-  'option-obsolete': {
-    level: 'warn',
-    meaning: 'The configuration sets an option that has no effect.',
-    advice: 'Remove the option.',
-  },
   'name-is-localhost': {
     level: 'warn',
     meaning: 'The node has taken the host name localhost as its name. A second node with this name cannot join.',
@@ -114,21 +109,14 @@ export const LOG_CODES = {
   },
   'tags-unreadable': {
     level: 'warn',
-    meaning:
-      'The file that saves changes made with polycast tags cannot be read. The node has only its configured tags, so selectors may miss it.',
-    advice: 'Set the tags again with polycast tags.',
+    meaning: 'The file that saves changes made with polycast tags is damaged or missing. The agent restores it from its copy.',
+    advice: 'If you did not edit or remove the file, look for errors of that disk with dmesg.',
     page: 'docs/operating/cluster.md#configure-an-agent',
   },
   'tags-not-written': {
     level: 'warn',
     meaning: 'The file that saves changes made with polycast tags cannot be written. The tags may differ after a restart.',
     advice: 'Check that the disk of the data directory has free space and is writable.',
-    page: 'docs/operating/cluster.md#configure-an-agent',
-  },
-  'tags-dropped': {
-    level: 'warn',
-    meaning: 'The configured tags and those set with polycast tags are not valid together. The node has only its configured tags.',
-    advice: 'Read the field reason, and set the tags that you still need with polycast tags.',
     page: 'docs/operating/cluster.md#configure-an-agent',
   },
 
@@ -441,6 +429,12 @@ export const LOG_CODES = {
     advice: 'Remove the files by hand, or send with --delete.',
     page: 'docs/operating/deliveries.md#atomic-replacement-of-existing-files',
   },
+  'own-files-rescued': {
+    level: 'warn',
+    meaning: 'A delivery replaces or removes files that were made or edited here. The field folder names the place where they are kept.',
+    advice: 'Take what you need from that folder, and remove it. Polycast never does.',
+    page: 'docs/operating/deliveries.md#rescued-files',
+  },
   'written-files-not-recorded': {
     level: 'warn',
     meaning: 'The list of delivered files cannot be written. Once the agent has rested or restarted, later deliveries do not remove them.',
@@ -554,7 +548,7 @@ export const LOG_CODES = {
   'source-stale': {
     level: 'warn',
     meaning: 'A source does not answer, so its last known content was used. That content may be out of date.',
-    advice: 'Bring the source back. --no-stale-if-error makes such orders fail instead.',
+    advice: 'Bring the source back. Without --stale-if-error such orders fail.',
     page: 'docs/operating/sources.md#when-the-source-is-down',
   },
   'source-owner-silent': {
@@ -579,7 +573,7 @@ export const LOG_CODES = {
   },
   'old-files-left': {
     level: 'warn',
-    meaning: 'A delivery has put its new version in place, and could not remove some old files.',
+    meaning: 'A delivery has moved old files out of the way, into a directory named .polycast-…, and could not remove them.',
     advice: 'The field left lists the paths: remove them by hand. They belong to another user, or are protected or mounted.',
     page: 'docs/reference/behaviour.md#refused-deliveries',
   },
@@ -807,8 +801,10 @@ export const LOG_CODES = {
   },
   'values-dropped': {
     level: 'warn',
-    meaning: 'The retained values of a topic exceed their limits, so the least recently updated keys are dropped.',
-    advice: 'Raise live-quota if it is below 128 MiB. Otherwise spread the keys over several topics, or give their messages a --ttl.',
+    meaning:
+      'The retained values of a topic exceed their limits, so the least recently updated keys are dropped. With the field publisher: this node holds too many topics of forgotten publishers, and has dropped an old one.',
+    advice:
+      'Raise live-quota if it is below 128 MiB. Otherwise spread the keys over several topics, or give their messages a --ttl. Clear topics that are not needed.',
   },
   'values-not-held': {
     level: 'warn',

@@ -1,8 +1,9 @@
 /** The part of a directory or a prefix that an order delivers, and the files with rules that say so. outputs/selection.ts applies them. */
-import { readFile, stat } from 'node:fs/promises'
+import { lstat, readFile, stat } from 'node:fs/promises'
 import { basename, join, resolve } from 'node:path'
+import { patternOf } from '../../core/delivery/source-names.ts'
 import { nativePath } from '../../outputs/native-path.ts'
-import { errnoOf, fromErrno } from './errno.ts'
+import { errnoOf, fromErrno, rethrow } from './errno.ts'
 import { fail } from './errors.ts'
 import { textOf } from './files/text-file.ts'
 
@@ -17,6 +18,8 @@ export interface SourceChoice {
   readonly secretsIn?: string
   /** The source is delivered even if no file is left of it. */
   readonly allowsEmpty?: true
+  /** A directory without files is refused, because a receiver is too old to do that itself. */
+  readonly refusesEmpty?: true
 }
 
 /** The name of the file with rules at the top of a source. */
@@ -54,6 +57,30 @@ export async function rulesFor(directory: string, given: readonly string[] = [])
     if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return [...given]
     throw fromErrno(error, { doing: 'read-path', path })
   }
+}
+
+/**
+ * The rules of a file in a subdirectory, as they apply from the top. `directory` is the path of that subdirectory. As in git, a link has
+ * none. Errors: path-not-readable, rules-unusable.
+ */
+export async function nestedRules(file: string, directory: string): Promise<string[]> {
+  const found = await lstat(nativePath(file)).catch(rethrow('read-path', file))
+  if (!found.isFile()) return []
+  if (found.size > MAX_IGNORE_FILE_BYTES || /[\r\n]/.test(directory))
+    throw fail('rules-unusable', { where: file, reason: `it has more than ${MAX_IGNORE_FILE_BYTES} bytes, or a line break in its path` })
+  const rules = rulesIn(await readFile(nativePath(file)).catch(rethrow('read-path', file)), file)
+  return rules.map((rule) => ruleBelow(directory, rule))
+}
+
+/** Makes a rule of a subdirectory's own file apply from the top. */
+export function ruleBelow(directory: string, rule: string): string {
+  const [, negation, pattern = ''] = /^(!?)(.*)$/s.exec(rule)!
+  return `${negation}${patternOf(directory)}/${isAnchored(pattern) ? pattern.replace(/^\//, '') : `**/${pattern}`}`
+}
+
+/** Whether a rule matches from the top only, and not at any depth. */
+export function isAnchored(rule: string): boolean {
+  return /\/\s*\S/.test(rule)
 }
 
 /** The lines of a file with rules, without comments and empty ones. Errors: rules-unusable. */

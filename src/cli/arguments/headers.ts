@@ -15,7 +15,10 @@ export async function readHeaders(flags: readonly string[] | undefined): Promise
     const colon = line.indexOf(':')
     // The line stays out of the message: it may be the secret.
     if (colon <= 0) throw await failure('usage', { reason: 'A --header is not of the form "Name: value".' })
-    headers[line.slice(0, colon).trim()] = line.slice(colon + 1).trim()
+    const [name, value] = [line.slice(0, colon).trim(), line.slice(colon + 1).trim()]
+    if (Object.entries(headers).some((one) => one[0].toLowerCase() === name.toLowerCase() && one[1] !== value))
+      throw await failure('usage', { reason: `--header gives ${name} several values. Give it once, with commas between the values.` })
+    headers[name] = value
   }
   return headers
 }

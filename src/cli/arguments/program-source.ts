@@ -3,8 +3,8 @@ import type { Command } from 'commander'
 
 export const HEADER_HELP = 'a header for the source, "Name: value"; @FILE reads headers from a file, which hides them from ps'
 export const FRESH_HELP = 'read the whole source, even if it seems unchanged'
-export const STALE_HELP = "if a URL's source can't be reached, use its last known content; the default without --fresh"
-export const NO_STALE_HELP = "fail if a URL's source can't be reached"
+export const STALE_HELP = "if a URL's source can't be reached, use its last known content"
+export const NO_STALE_HELP = "fail if a URL's source can't be reached; the default"
 export const KEY_HELP = "the identity of a URL's source: URLs with the same key are one source, which is read once"
 
 /** Adds the flags for `s3://` sources. */

@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { refuseBraces, rulesOf, type RuleFlag } from './rule-flags.ts'
+import { rulesOf, type RuleFlag } from './rule-flags.ts'
 
 const exclude = (value: string): RuleFlag => ({ flag: 'exclude', value })
 const include = (value: string): RuleFlag => ({ flag: 'include', value })
@@ -30,7 +30,9 @@ test('a file of rules may be saved in any way, but not as a filter of rsync', as
   await assert.rejects(rulesOf(flags), /line 2 begins with the \+ or -/)
 })
 
-test('braces that no shell has expanded are refused, unless they are escaped or hold no list', async () => {
-  await assert.rejects(refuseBraces([{ flag: 'exclude', value: '{.env,uploads}' }]), /Braces are not expanded/)
-  for (const value of ['\\{a,b}', '{{name}}', 'a,b']) await refuseBraces([{ flag: 'exclude', value }])
+test('a pattern that cannot match is refused', async () => {
+  const tops = [join(import.meta.dirname, '..')]
+  for (const value of ['cli/uploads', './cli/uploads']) await assert.rejects(rulesOf([exclude(value)], tops), /Write \/uploads$/)
+  await assert.rejects(rulesOf([exclude('*'), include('docs/a.txt')]), /the directory docs is excluded/)
+  await rulesOf([exclude('*'), include('*/'), include('docs/a.txt'), exclude('cli'), exclude('arguments/cli/a')], tops)
 })

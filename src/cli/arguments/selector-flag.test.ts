@@ -18,9 +18,8 @@ test('bare names become terms, and selectors stay as they are', async () => {
   for (const to of ['all', 'role=web', 'name=WEB1,name=x', 'role=web,name=web1']) assert.deepEqual(await read(to), [to])
 })
 
-test('unknown names are reported, even when the selector also has tags', async () => {
-  assert.deepEqual(await read('web1,wbe2,db'), ['name=web1,name=wbe2,name=db', 'polycast: No member has the names wbe2, db.\n'])
-  assert.deepEqual(await read('role=web,name=x'), ['role=web,name=x', 'polycast: No member has the name x.\n'])
+test('unknown names are passed on, since the agent refuses them', async () => {
+  assert.deepEqual(await read('web1,wbe2,db'), ['name=web1,name=wbe2,name=db'])
 })
 
 test('values that are empty, ambiguous or too long are refused in plain words', async () => {

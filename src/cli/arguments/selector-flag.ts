@@ -5,7 +5,6 @@
 import { homedir } from 'node:os'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
-import { namesText } from '../terminal/outcome-view.ts'
 import { readInputFile } from './input-file.ts'
 import { entriesInList, entriesOf } from './saved-list.ts'
 
@@ -13,7 +12,7 @@ const NAME = /^[\w.-]{1,128}$/
 const MEMBERS_MS = 5000
 
 /**
- * Returns the selector for a value of `--to`, and reports names that no member has. A value that is already a selector stays as it is.
+ * Returns the selector for a value of `--to`. A value that is already a selector stays as it is.
  * Errors: usage, path-not-found, path-not-readable.
  */
 export async function selectorOf(context: Context, to: string): Promise<string> {
@@ -27,7 +26,6 @@ export async function selectorOf(context: Context, to: string): Promise<string> 
   const { MAX_SELECTOR_CHARACTERS } = await import('../../agent/cluster/membership/selector.ts')
   if (selector.length > MAX_SELECTOR_CHARACTERS)
     throw await usage(`--to has ${names.length} names, which is too many for one command. Split the list, or give these machines a tag.`)
-  tellUnknown(context, names, known)
   return selector
 }
 
@@ -59,19 +57,13 @@ async function namesIn(entries: string[], where: string): Promise<string[]> {
   )
 }
 
-/**
- * Checks the names in a selector. When a selector has both tags and names, the agent ignores the names that it does not know, so they are
- * reported here. Checking the syntax is left to the agent.
- */
+/** Checks a selector that may have bare names among its terms. The agent checks the syntax, and that some machine has each term. */
 async function checked(context: Context, selector: string): Promise<string> {
   const terms = selector.split(',')
   const bare = terms.find((term) => term !== 'all' && NAME.test(term))
   if (bare !== undefined && terms.some((term) => term.includes('=') && !term.startsWith('name=')))
     throw await usage(`--to mixes the name ${bare} with tags. Write name=${bare} if it must have these tags too, or run two commands.`)
-  const names = terms.flatMap((term) => /^name=(.+)/.exec(term)?.[1] ?? [])
-  if (bare !== undefined) return selectorOf(context, terms.map((term) => term.replace(/^name=/, '')).join(','))
-  if (names.length > 0 && names.length < terms.length) tellUnknown(context, names, await memberNames(context))
-  return selector
+  return bare === undefined ? selector : selectorOf(context, terms.map((term) => term.replace(/^name=/, '')).join(','))
 }
 
 /**
@@ -88,12 +80,6 @@ function inKnownCase(names: readonly string[], known: ReadonlySet<string>): stri
   const spellings = new Map<string, string | undefined>()
   for (const name of known) spellings.set(name.toLowerCase(), spellings.has(name.toLowerCase()) ? undefined : name)
   return names.map((name) => (known.has(name) ? name : (spellings.get(name.toLowerCase()) ?? name)))
-}
-
-function tellUnknown(context: Context, names: readonly string[], known: ReadonlySet<string> | undefined): void {
-  const unknown = names.filter((name) => known?.has(name) === false)
-  if (unknown.length > 0)
-    context.note(`polycast: No member has ${unknown.length === 1 ? 'the name' : 'the names'} ${namesText(unknown)}.\n`)
 }
 
 function usage(reason: string): ReturnType<typeof failure> {

@@ -25,7 +25,9 @@ export function verbose(command: Command): Command {
 export const SELECTOR_HELP =
   'names (web1,web2), a file of names (@FILE) or tags: different tags must all match (role=web,zone=eu), a repeated tag matches either value (role=web,role=db)'
 
-export const REQUIRE_ALL_HELP = 'wait for members that are stopped or dead, for --timeout or else 30s, and fail if one stays away'
+export const REQUIRE_ALL_HELP = 'wait even for machines that are long gone, for --timeout or else 30s, and fail if one stays away'
+export const NO_REQUIRE_ALL_HELP = 'the same as --allow absent-members: go on without machines that are off'
+export const NO_HERE_HELP = 'leave this machine out, although the selector matches it'
 
 /** `--priority`, in upper or lower case. */
 export function priorityFlag(): Option {
@@ -45,12 +47,6 @@ export function differencesFlag(): Option {
 /** Collects the values of a flag that may be repeated. */
 export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value]
-}
-
-/** Refuses a second, different `--to`. It would silently replace the first, and so drop receivers or widen a token. */
-export function oneSelector(value: string, before: string | undefined): string {
-  if (before === undefined || before === value) return value
-  throw new InvalidArgumentError(`Give --to once. To combine selectors, join them with a comma: --to ${before},${value}`)
 }
 
 /** Adds the flags that locate a machine's own files, for commands that run before its agent. */

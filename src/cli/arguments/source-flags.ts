@@ -1,6 +1,8 @@
 /** The flags of `get` and `send` about the source of a URL. */
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
+import { idleFieldOf } from '../../core/lib/hazards/idle-fields.ts'
 import type { Context } from '../client/context.ts'
+import { failure } from '../client/failure.ts'
 import { readHeaders } from './headers.ts'
 import type { RuleFlag } from './rule-flags.ts'
 import type { S3Flags } from './s3-flags.ts'
@@ -21,9 +23,16 @@ export function isHubSource(source: string): boolean {
 }
 
 /** The source fields of an order for this agent. Errors: usage, path-not-found, path-not-readable, aws-settings-unusable. */
-export async function sourceFields(source: string, flags: SourceFlags, api: Context['api']): Promise<SourceFields> {
+export async function sourceFields(
+  source: string,
+  flags: SourceFlags & { readonly times?: boolean; readonly dest?: string },
+  api: Context['api'],
+): Promise<SourceFields> {
   const { header, fresh, staleIfError, sourceKey } = flags
   const headers = await readHeaders(header)
+  const ofS3 = Object.fromEntries(Object.entries(flags).filter(([name]) => name.startsWith('s3')))
+  const reason = idleFieldOf({ source, dest: flags.dest, headers, staleIfError, sourceKey, s3: ofS3, placing: { times: flags.times } })
+  if (reason !== undefined) throw await failure('usage', { reason })
   const s3 = /^s3:\/\//i.test(source) ? await (await import('./s3-flags.ts')).s3Access(flags, api.url, process.env) : undefined
   const hub = isHubSource(source) ? await (await import('./hub-flags.ts')).hubAccess(flags.rules ?? [], api.url, process.env) : {}
   const endpoint = hub.endpoint && (await (await import('../cache/cache-address.ts')).upstreamBehind(hub.endpoint, api))

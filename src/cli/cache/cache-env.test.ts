@@ -82,11 +82,13 @@ test("the user's own indexes are found in variables and files, except the upstre
   assert.deepEqual([await found('npm'), await found('hf'), await found('debian')], [['https://b.test/'], [], []])
 })
 
-test('a warning names the index that the variables replace, without its credentials', async (t) => {
+test('variables that would replace a private index are refused, without showing its credentials', async (t) => {
   const info = { addresses: { cache: '127.0.0.1:5002' }, cache: { hf: 'https://hub.test' } }
   const { code, stdout, stderr } = await cacheEnv(t, info, { HF_ENDPOINT: 'https://ann:secret@own.test/secret' })
-  assert.deepEqual([code, stdout.includes('own.test'), stderr.includes('secret')], [0, false, false])
-  assert.match(stderr, /HF_ENDPOINT names another source, at https:\/\/own\.test\. These variables replace it by https:\/\/hub\.test/)
+  assert.deepEqual([code === 0, stdout, stderr.includes('secret')], [false, '', false])
+  assert.match(stderr, /HF_ENDPOINT names the source https:\/\/own\.test\. The variables would replace it by https:\/\/hub\.test/)
+  assert.equal((await cacheEnv(t, info, { HF_ENDPOINT: 'https://own.test' }, '--allow', 'index-replaced')).code, 0)
+  assert.equal((await cacheEnv(t, info, { HF_ENDPOINT: 'https://huggingface.co' })).code, 0)
 })
 
 test("apt's file includes the user's own one, also after a second run, and takes no text for a host", async (t) => {
@@ -121,7 +123,7 @@ test('a shell reads the same values as --json gives, whatever characters they ha
 test("if apt's file cannot be written, it says so and sets the other tools", async (t) => {
   const info = { addresses: { cache: '127.0.0.1:5002' }, cache: UPSTREAMS }
   const { code, stdout, stderr } = await cacheEnv(t, info, { XDG_CACHE_HOME: '/dev/null' })
-  assert.deepEqual([code, stdout.includes('HF_ENDPOINT'), stdout.includes('APT_CONFIG')], [0, true, false])
+  assert.deepEqual([code, stdout.includes('HF_ENDPOINT'), stdout.includes('APT_CONFIG')], [3, true, false])
   assert.match(stderr, /apt will not use the cache/)
 })
 

@@ -1,5 +1,6 @@
 /** `polycast cache env`: the variables that point download tools at the agent's cache, as lines for a shell. */
 import { shellWord } from '../../core/lib/escaped-text.ts'
+import { allows, type Allowing } from '../../core/lib/hazards/hazard-table.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
@@ -9,8 +10,11 @@ import { cacheAddress } from './cache-address.ts'
 import { otherIndexes } from './tool-settings.ts'
 import { isLoopbackHost, isToolUpstream, proxyExceptions, toolVariables } from './tool-variables.ts'
 
-/** Errors: cache-off, cache-not-reachable. */
-export async function cacheEnv(context: Context): Promise<void> {
+/** The exit code if the variables leave a tool out. */
+const NOT_ALL = 3
+
+/** Errors: cache-off, cache-not-reachable, index-replaced. */
+export async function cacheEnv(context: Context, options: Allowing): Promise<number> {
   const { name, version, addresses, cache } = await context.api.json('GET /v1/agent')
   if (addresses.cache === undefined || cache === undefined) throw await failure('cache-off', { name, version })
   const address = cacheAddress(addresses.cache, context.api.url)
@@ -18,7 +22,7 @@ export async function cacheEnv(context: Context): Promise<void> {
     throw await failure('cache-not-reachable', { name, address: addresses.cache })
 
   const variables = { ...toolVariables(address, cache, process.env), ...(await proxyExceptions(address, process.env)) }
-  await warnOfOtherIndexes(context, address, cache)
+  if (!allows(options, 'index-replaced')) await refuseOtherIndexes(address, cache)
   const others = Object.entries(cache).filter(([upstream]) => !isToolUpstream(upstream))
   const aptHosts = others.flatMap(([, url]) => (url.startsWith('http:') ? new URL(url).hostname : []))
   try {
@@ -39,14 +43,13 @@ export async function cacheEnv(context: Context): Promise<void> {
       ...others.map(([upstream, url]) => `# ${upstream}: ${urlOf(upstream)} stands for ${url}`),
     ]),
   )
+  return aptHosts.length > 0 && !('APT_CONFIG' in variables) ? NOT_ALL : 0
 }
 
-async function warnOfOtherIndexes(context: Context, address: URL, upstreams: Readonly<Record<string, string>>): Promise<void> {
+async function refuseOtherIndexes(address: URL, upstreams: Readonly<Record<string, string>>): Promise<void> {
   for (const [name, upstream] of Object.entries(upstreams)) {
-    for (const { place, url } of await otherIndexes(name, new URL(upstream), address, process.env)) {
-      // Only the origin is printed, because the rest of the URL may hold a password or a token.
-      const replaced = `${place} names another source, at ${url.origin}. These variables replace it by ${upstream}`
-      context.note(`polycast: ${replaced}, which may have other packages of the same names. To keep it, make it the upstream ${name}.\n`)
-    }
+    const [other] = await otherIndexes(name, new URL(upstream), address, process.env)
+    // Only the origin is printed, because the rest of the URL may hold a password or a token.
+    if (other !== undefined) throw await failure('index-replaced', { place: other.place, origin: other.url.origin, upstream, name })
   }
 }

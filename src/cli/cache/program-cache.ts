@@ -1,12 +1,14 @@
 /** The commands about the cache of models and packages: names, flags, help. */
 import type { Command } from 'commander'
 import { withAgent } from '../arguments/actions.ts'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import { apiCommand, examples } from '../arguments/shared-flags.ts'
 
 /** `polycast cache …`. */
 export function addCache(program: Command): void {
   const cache = program.command('cache').description('download models and packages through the cluster')
   apiCommand(cache, 'env', "print the variables that point pip, uv, npm, apt and Hugging Face at the agent's cache")
+    .addOption(allowFlag(['index-replaced']))
     .addHelpText(
       'before',
       examples(

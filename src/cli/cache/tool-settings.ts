@@ -31,18 +31,23 @@ const INDEXES = new Map<string, Places>([
   ['npm', { variable: /^npm_config_registry$/i, files: npmFiles, patterns: [/^[ \t]*registry[ \t="']+([^\s"']+)/gm] }],
 ])
 
+/** The tools use these without any setting, so naming one of them chooses nothing. */
+const PUBLIC_HOSTS = new Set(['huggingface.co', 'pypi.org', 'pypi.python.org', 'registry.npmjs.org'])
+
 const NPM_PROXY: Places = {
   variable: /^npm_config_(?:https[-_])?proxy$/i,
   files: npmFiles,
   patterns: [/^[ \t]*(?:https-)?proxy[ \t="']+([^\s"']+)/gm],
 }
 
-/** The indexes that the tools of an upstream's name use now, other than that upstream and the cache at `address`. */
+/** The indexes that the tools of an upstream's name use now, other than that upstream, the public one and the cache at `address`. */
 export async function otherIndexes(name: string, upstream: URL, address: URL, environment: NodeJS.ProcessEnv): Promise<ToolSetting[]> {
   const places = INDEXES.get(name)
   const folderOf = ({ origin, pathname }: URL): string => `${origin}${pathname.replace(/\/?$/, '/')}`
   const found = places === undefined ? [] : await settingsIn(places, environment)
-  return found.filter(({ url }) => url.origin !== address.origin && !folderOf(url).startsWith(folderOf(upstream)))
+  return found.filter(
+    ({ url }) => url.origin !== address.origin && !PUBLIC_HOSTS.has(url.host) && !folderOf(url).startsWith(folderOf(upstream)),
+  )
 }
 
 /** Whether npm has a proxy in its own settings. */

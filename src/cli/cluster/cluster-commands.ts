@@ -44,7 +44,7 @@ export interface TagsOptions {
 
 /** Runs `tags`: prints them all, after the change if there is one. */
 export async function tags(context: Context, options: TagsOptions): Promise<void> {
-  const body = await changeOf(context, options)
+  const body = await changeOf(options)
   const { member: name } = options
   if (name !== undefined && body === undefined)
     throw await failure('usage', { reason: '--member needs --set or --delete. polycast members shows the tags of all.' })
@@ -56,9 +56,9 @@ export async function tags(context: Context, options: TagsOptions): Promise<void
   context.report(result, () => formatLines(Object.entries(result.tags).map(([key, value]) => `${key}=${value}`)))
 }
 
-async function changeOf(context: Context, options: TagsOptions): Promise<TagsChange | undefined> {
+async function changeOf(options: TagsOptions): Promise<TagsChange | undefined> {
   if (options.set === undefined && options.delete === undefined) return undefined
-  return tagsChangeOf(options.set ?? [], options.delete ?? [], (text) => context.note(text))
+  return tagsChangeOf(options.set ?? [], options.delete ?? [])
 }
 
 /** Runs `rtt`. */

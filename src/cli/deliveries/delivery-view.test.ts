@@ -22,6 +22,12 @@ test('when no member has the content, the summary does not read like a finished 
   assert.equal(shown('failed'), '0 of 1 member has app: 5 B, ended in 20 ms\n')
 })
 
+test('machines that are owed the content are named, and do not count as lacking it; a sender that was left out gets no line', () => {
+  const members = [{ name: 'n1', receipt: { status: 'done' } }, { name: 'n2' }]
+  const delivery = { name: 'app', totalBytes: 5, sentBytes: 0, members, owed: ['n2'], leftOut: 's' } as unknown as DeliveryInfo
+  assert.equal(summary(delivery, false), '1 of 1 member has app: 5 B\nowed to machines that are off, which get it when they return: n2\n')
+})
+
 const receiptLine = receiptLines(false)
 
 test('a receipt says what somebody on the machine may miss, and nothing of the rest', () => {

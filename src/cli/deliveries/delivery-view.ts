@@ -9,6 +9,7 @@ import { compressedText, count, formatBytes, formatDuration, formatRate, formatT
 import { bar, percent } from '../terminal/live-lines.ts'
 import { namesText } from '../terminal/outcome-view.ts'
 import { YieldingView } from '../terminal/yielding-view.ts'
+import { hazardAdvice } from './hazard-advice.ts'
 import { MemberPace } from './member-pace.ts'
 import { pathLines, previewSummary } from './preview-view.ts'
 
@@ -87,7 +88,7 @@ export class DeliveryView {
         if (this.#context.isOverSsh) this.#context.print(unfinishedLines(event.delivery))
         this.#context.note(warningLines(event.delivery))
         this.#context.print(summary(event.delivery, this.#context.isVerbose))
-        this.#context.note(explain(this.#context.advised({ error: event.error }).error))
+        this.#context.note(explain(this.#context.advised({ error: event.error }).error) + hazardAdvice(event.delivery))
         return
     }
     this.#context.live.draw(() => this.#lines())
@@ -208,8 +209,9 @@ function releaseText({ differingFiles, switchedBy }: Receipt): string {
 }
 
 function warnedLines({ files }: Receipt): string {
-  const { opened, warnings = [] } = files ?? {}
-  const lines = warnings.map((warning) => `  ${printable(warning)}\n`).join('')
+  const { opened, rescued, warnings = [] } = files ?? {}
+  const saved = rescued === undefined ? [] : [`${count(rescued.count, 'file')} made or edited there rescued to ${rescued.folder}`]
+  const lines = [...saved, ...warnings].map((line) => `  ${printable(line)}\n`).join('')
   if (opened === undefined) return lines
   const head = `  ${opened.count} ${opened.count === 1 ? 'path is' : 'paths are'} now readable by more users; --mode sets other permissions:\n`
   return lines + head + pathLines('opened', { paths: opened.paths.slice(0, MAX_LEFT_SHOWN), count: opened.count })
@@ -303,6 +305,19 @@ function standingLines({ id, state, validUntil, lapse }: DeliveryInfo): string {
   return `members that join later get it too, until its signature ends on ${formatTime(validUntil)}; send it again before then, or end it: ${cancel}\n`
 }
 
+/** Names the machines that lack the content because they are off, where that is no failure. */
+function offLines({ owed, skipped }: DeliveryInfo): string {
+  if (owed !== undefined) return `owed to machines that are off, which get it when they return: ${namesText(owed)}\n`
+  return skipped === undefined ? '' : `left out, because they are off: ${namesText(skipped)}\n`
+}
+
+/** The machine at which the order was given may be selected, and not be set up as a receiver. */
+function ownFailureLine({ origin, members, undoes, isImage, images }: DeliveryInfo): string {
+  const { code = '' } = members.find(({ name }) => name === origin)?.receipt?.error ?? {}
+  const isUnfit = (code.startsWith('dest-') || code === 'hook-unknown') && (undoes ?? isImage ?? images) === undefined
+  return isUnfit ? `the order was given at ${printable(origin!)}; --no-here leaves that machine out\n` : ''
+}
+
 /** If compression has saved bytes, returns a line with the total that crossed all links. */
 function wireLine({ members }: DeliveryInfo): string {
   let [plain, wire] = [0, 0]
@@ -327,21 +342,23 @@ function differenceLines({ members }: DeliveryInfo, isVerbose: boolean): string 
 
 /** The end of a delivery in a line or two. */
 export function summary(delivery: SshDelivery, isVerbose: boolean): string {
-  const { members, totalBytes = 0, sentBytes, createdAt, endedAt, leftOut } = delivery
+  const { totalBytes = 0, sentBytes, createdAt, endedAt } = delivery
+  const owed = new Set(delivery.owed)
+  const members = delivery.members.filter(({ name }) => !owed.has(name))
   const done = members.filter((member) => member.receipt?.status === 'done').length
   const time = endedAt === undefined ? '' : ` in ${formatDuration(endedAt - createdAt)}`
   const wire = wireLine(delivery)
   const sent = sentBytes > 0 ? `; ${formatBytes(sentBytes)} sent from here${wire === '' ? '' : ', before compression'}` : ''
   const content = delivery.contentId === undefined ? '' : `content ${delivery.contentId}\n`
   const ids = isVerbose ? `delivery ${delivery.id}\n${content}` : ''
-  const why = delivery.isHereForbidden === true ? 'the token may not deliver to it' : 'the order was given here; --here includes it'
-  const here = leftOut === undefined ? '' : `${printable(leftOut)}: not included, as ${why}\n`
-  if (delivery.isDryRun === true) return `${here}${previewSummary(delivery)}${ids}`
+  if (delivery.isDryRun === true) return `${previewSummary(delivery)}${offLines(delivery)}${ids}`
   const untidy = members.filter(({ receipt }) => receipt?.files?.left !== undefined).map(({ name }) => name)
   const opened = members.filter(({ receipt }) => receipt?.files?.opened !== undefined).map(({ name }) => name)
   const notes =
     (untidy.length === 0 ? '' : `old files could not be removed on ${namesText(untidy)}\n`) +
     (opened.length === 0 ? '' : `files have become readable by more users on ${namesText(opened)}\n`) +
+    ownFailureLine(delivery) +
+    offLines(delivery) +
     standingLines(delivery)
   if (delivery.undoes !== undefined) {
     const target = delivery.returnsTo === undefined ? '' : `; the release is ${printable(`${delivery.returnsTo} (${delivery.name})`)}`
@@ -350,5 +367,5 @@ export function summary(delivery: SshDelivery, isVerbose: boolean): string {
   const way = delivery.sshWay === undefined ? '' : WAY_WORDS[delivery.sshWay]
   // When no member has the content, "8 MiB in 1 s" would read like a finished transfer.
   const size = formatBytes(totalBytes) + (done === 0 && endedAt !== undefined ? ', ended' : '')
-  return `${here}${wire}${differenceLines(delivery, isVerbose)}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}${way}\n${notes}${ids}`
+  return `${wire}${differenceLines(delivery, isVerbose)}${done} of ${count(members.length, 'member')} ${members.length === 1 ? 'has' : 'have'} ${printable(delivery.name)}: ${size}${time}${sent}${way}\n${notes}${ids}`
 }

@@ -29,7 +29,7 @@ function previewText({
   lackingBytes,
   left = NONE,
   opened = NONE,
-  warning,
+  rescued,
 }: Preview): string {
   const lists = [
     ['write', written],
@@ -42,13 +42,12 @@ function previewText({
   if (changes.length === 0) return `up to date, ${count(unchanged, 'file')} unchanged\n`
   const counts = changes.map(([verb, list]) => `${verb} ${count(list.count, 'file')}`).join(', ')
   const head = `would ${counts}; ${unchanged} unchanged; lacks ${formatBytes(lackingBytes)}\n`
+  const saved =
+    rescued === undefined
+      ? ''
+      : `  these were made or edited there, and would be rescued to ${printable(rescued.folder)}:\n${pathLines('rescue', rescued)}`
   const wider = opened.count === 0 ? '' : `  these would become readable by more users:\n${pathLines('open', opened)}`
-  return (
-    head +
-    changes.map(([verb, list]) => pathLines(verb, list)).join('') +
-    wider +
-    (warning === undefined ? '' : `  ${printable(warning)}\n`)
-  )
+  return head + changes.map(([verb, list]) => pathLines(verb, list)).join('') + saved + wider
 }
 
 export function pathLines(verb: string, { paths, count: all }: PathList): string {

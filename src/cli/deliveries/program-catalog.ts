@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { apiCommand } from '../arguments/shared-flags.ts'
 import { withAgent } from '../arguments/actions.ts'
 
-const IF_HELP = 'only if the name currently points to this content; atomic only with etcd'
+const IF_HELP = 'only if the name currently points to this content'
 
 /** `content`. */
 export function addContent(program: Command): void {

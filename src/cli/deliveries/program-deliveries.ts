@@ -1,7 +1,8 @@
 /** The flags and help of the commands about deliveries and their contents. */
 import { Option, type Command } from 'commander'
-import { examples, verbose, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { examples, verbose, apiCommand } from '../arguments/shared-flags.ts'
 import { addCatalog, addContent, addNames } from './program-catalog.ts'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import { orOverSsh, withAgent } from '../arguments/actions.ts'
 import { addSshFlags, hookTimeoutFlag } from '../ssh/program-ssh.ts'
 
@@ -73,8 +74,9 @@ function addUndo(parent: Command): void {
     )
     .optionsGroup('The release:')
     .option('--to-release <id>', 'return to this release, by its id or its content id; by default the last good one')
-    .option('--to <selector>', 'the members, where several groups use the destination; by default those of the release', oneSelector)
+    .option('--to <selector>', 'the members, where several groups use the destination; by default those of the release')
     .optionsGroup('The rollback:')
+    .addOption(allowFlag(['absent-members', 'selector-unmatched']))
     .option('--batch <sizes>', `${BATCH_HELP}; by default those of the release`)
     .option('--max-failed <count>', 'pause when more members than this have failed: 2, 5%; by default as for the release')
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')

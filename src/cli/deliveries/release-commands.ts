@@ -7,10 +7,14 @@ import { namesText } from '../terminal/outcome-view.ts'
 
 /** The timeout for the request. It allows for the 5 s that the agent waits for a silent member. */
 const ASKING_MS = 7_000
+/** The exit code of a delivery that not all members have. */
+export const SOME_DIFFER = 3
 
-export async function showReleases(context: Context, dest: string | undefined, { all = false }: { all?: boolean } = {}): Promise<void> {
+/** Returns the exit code: 3 if a member runs another release than it should, or has not said which. */
+export async function showReleases(context: Context, dest: string | undefined, { all = false }: { all?: boolean } = {}): Promise<number> {
   const list = await context.api.json('GET /v1/releases', { query: { dest, ...(all && { all }) } })
   context.report(list, () => (dest === undefined && !all ? overview(list.destinations) : list.destinations.map(details).join('\n')))
+  return list.destinations.some(({ members = [] }) => members.some(({ state }) => state !== 'desired')) ? SOME_DIFFER : 0
 }
 
 /** After a release was broken off, the receipts do not tell which release a member runs. So the members are asked. Never rejects. */

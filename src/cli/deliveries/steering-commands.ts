@@ -1,5 +1,6 @@
 /** The commands that change a delivery: cancel, pause, resume and undo. They work at any node. */
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Context } from '../client/context.ts'
 import { noticeLine, summary } from './delivery-view.ts'
 import { milliseconds } from '../arguments/duration.ts'
@@ -18,6 +19,7 @@ export interface UndoOptions {
   readonly batch?: string
   readonly maxFailed?: string
   readonly timeout?: string
+  readonly allow?: readonly Hazard[]
   readonly detach?: boolean
 }
 
@@ -48,8 +50,8 @@ export async function undo(context: Context, id: string, options: UndoOptions): 
 }
 
 export async function orderUndo(context: Context, id: string, options: UndoOptions): Promise<DeliveryInfo> {
-  const { toRelease, to: selector, batch, maxFailed, timeout } = options
-  const body = { toRelease, selector, batch, maxFailed, timeoutMs: await milliseconds('--timeout', timeout) }
+  const { toRelease, to: selector, batch, maxFailed, timeout, allow } = options
+  const body = { toRelease, selector, batch, maxFailed, allow, timeoutMs: await milliseconds('--timeout', timeout) }
   return context.api.json('POST /v1/deliveries/{id}/undo', { path: { id }, query: { reply: 'start' }, body })
 }
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 
@@ -23,4 +23,21 @@ test('a content that the agent loses before the command has read it is fetched a
   const { code, stderr } = await run(api, 'get', URL_A, '-o', output)
   assert.equal(code, 0, stderr)
   assert.deepEqual([await readFile(output), api.bed.of('n1').gets().length], [bytes, 2])
+})
+
+test('an empty answer replaces the bytes of a file only if that is allowed', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'seed1'])
+  api.bed.cluster.source(URL_A, Buffer.alloc(0))
+  const output = join(api.bed.directory, 'list.txt')
+  assert.equal((await run(api, 'get', URL_A, '-o', output)).code, 0)
+  await writeFile(output, 'rows')
+  assert.match((await run(api, 'get', URL_A, '-o', output)).stderr, /--allow source-empty/)
+  assert.equal(await readFile(output, 'utf8'), 'rows')
+  assert.equal((await run(api, 'get', URL_A, '-o', output, '--allow', 'source-empty')).code, 0)
+  assert.equal(await readFile(output, 'utf8'), '')
+})
+
+test('--overwrite without an output is refused', async (t) => {
+  const api = await TestApi.open(t, ['n1'])
+  assert.equal((await run(api, 'get', URL_A, '--overwrite')).code, 2)
 })

@@ -17,6 +17,7 @@ import type { PathOutput } from './write-content.ts'
 export interface GetOptions extends SourceFlags {
   readonly output?: string
   readonly digest?: string
+  readonly allow?: GetOrder['allow']
   readonly priority?: Priority
   readonly overwrite?: boolean
   readonly include?: readonly string[]
@@ -38,6 +39,8 @@ export async function get(context: Context, given: string, options: GetOptions):
   const rules = (['include', 'exclude'] as const).flatMap((flag) => options[flag]?.map((value) => ({ flag, value })) ?? [])
   if (rules.length > 0 && !isHubSource(source))
     throw await failure('usage', { reason: 'get takes --include and --exclude only for an hf:// source. send has them for any directory.' })
+  if (options.overwrite === true && options.output === undefined)
+    throw await failure('usage', { reason: '--overwrite needs -o, because the content otherwise stays in the store.' })
   // Loaded only when needed, because a command has to start fast.
   const writing = options.output === undefined || options.output === '-' ? undefined : await import('./write-content.ts')
   const output = writing === undefined ? options.output : await writing.checkOutput(options.output ?? '')
@@ -45,6 +48,7 @@ export async function get(context: Context, given: string, options: GetOptions):
     source,
     ...(options.digest === undefined ? {} : { digest: options.digest }),
     ...(options.priority && { priority: options.priority }),
+    ...(options.allow && { allow: options.allow }),
     ...(await sourceFields(source, { ...options, rules }, context.api)),
   }
   await keepKeys(order, options, context)
@@ -57,7 +61,7 @@ export async function get(context: Context, given: string, options: GetOptions):
   const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
   const absence = Absence.ofOrder(context, KEPT)
   for (let fetch = 1; ; fetch++) {
-    const target = new writing.PathOutput(context.api, output, options.overwrite)
+    const target = new writing.PathOutput(context.api, output, options.overwrite, options.allow)
     try {
       const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id), absence })
       const code = await (end?.event === 'done'

@@ -59,10 +59,12 @@ export class PathOutput {
   readonly #api: ApiClient
   readonly #path: string
   readonly #mayReplace: boolean | undefined
+  readonly #allow: readonly string[]
   readonly #early: EarlyFile
   readonly #copy: ArrivingCopy
 
-  constructor(api: ApiClient, path: string, mayReplace: boolean | undefined) {
+  constructor(api: ApiClient, path: string, mayReplace: boolean | undefined, allow: readonly string[] = []) {
+    this.#allow = allow
     this.#api = api
     this.#path = path
     this.#mayReplace = mayReplace
@@ -97,7 +99,8 @@ export class PathOutput {
       const attributes = { mode: source.treeBytes > 0 ? 0o777 : 0o666, modifiedAtMs: Date.now() }
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
       const { followCopy } = await import('../../agent/base/files/file-copy.ts')
-      await writeOutput(source, path, { overwrite, roots: ['/'], umask: process.umask(), attributes }, { ...HOST, followCopy })
+      const request = { overwrite, roots: ['/'], umask: process.umask(), attributes, isGet: true, placing: { allow: this.#allow } } as const
+      await writeOutput(source, path, request, { ...HOST, followCopy })
       // The bytes were copied from the agent, also those of a file that was written early.
       return 'copy'
     })

@@ -1,5 +1,6 @@
 /** `polycast image rm`, `pin` and `unpin`: on this node or on the members of a selector, with a receipt from each. */
 import type { ImageAction, ImageChange, ImageReceipt } from '../../agent/images/distribution/image-info.ts'
+import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Context } from '../client/context.ts'
 import { explain, Failure, failure } from '../client/failure.ts'
 import { formatBytes, formatTable, printable, shortSelector } from '../terminal/formatting.ts'
@@ -7,6 +8,7 @@ import { formatBytes, formatTable, printable, shortSelector } from '../terminal/
 interface ChangeOptions {
   readonly to?: string
   readonly force?: boolean
+  readonly allow?: readonly Hazard[]
 }
 
 const WORDS: Readonly<Record<ImageAction, { done: string; absent: string; bytes: string }>> = {
@@ -17,8 +19,8 @@ const WORDS: Readonly<Record<ImageAction, { done: string; absent: string; bytes:
 
 /** Returns the command for an action. The command resolves with its exit code. */
 export function changeImage(action: ImageAction): (context: Context, image: string, options: ChangeOptions) => Promise<number> {
-  return async (context, image, { to, force }) => {
-    const body = { action, image, selector: to, force }
+  return async (context, image, { to, force, allow }) => {
+    const body = { action, image, selector: to, force, allow }
     const change = await context.api.json('POST /v1/image-changes', { body })
     const { members } = change
     const errors = members.flatMap(({ error }) => error ?? [])

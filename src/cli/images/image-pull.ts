@@ -1,4 +1,5 @@
 /** `polycast image pull`: brings an image to the stores of members, with a receipt from each. */
+import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../core/lib/priority.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'
 import type { Context } from '../client/context.ts'
@@ -15,6 +16,7 @@ export interface PullOptions {
   readonly timeout?: string
   readonly priority?: Priority
   readonly authfile?: string
+  readonly allow?: readonly Hazard[]
 }
 
 /** Runs the command and returns its exit code. */
@@ -26,7 +28,7 @@ export async function pullImage(context: Context, image: string, options: PullOp
 async function orderOf(
   context: Context,
   image: string,
-  { to, platform, timeout, priority, authfile }: PullOptions,
+  { to, platform, timeout, priority, authfile, allow }: PullOptions,
 ): Promise<PullOrder & { id: string }> {
   const { formatImage, parseImage } = await import('../../agent/images/distribution/reference.ts')
   const { newId } = await import('../../agent/deliveries/orders/ids.ts')
@@ -41,6 +43,7 @@ async function orderOf(
     ...(platform === undefined ? {} : { platforms: platform.flatMap((list) => list.split(',')) }),
     ...(timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', timeout) }),
     ...(priority && { priority }),
+    ...(allow && { allow }),
     ...(login === undefined ? {} : { login: { ...login } }),
   }
 }

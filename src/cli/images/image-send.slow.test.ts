@@ -26,3 +26,19 @@ test('when the agent cannot read the archive, a repeated command with the same i
   for (const { code, stderr } of [await send('first'), await send('first')]) assert.equal(code, 0, stderr)
   assert.match((await send('second')).stderr, /the id job belongs to another delivery/)
 })
+
+test('a used id is refused for another archive at a path that the agent reads itself', async (t) => {
+  const api = await TestApi.open(t, ['n1'])
+  api.bed.node('n1').pin = () => Promise.resolve()
+  const send = async (build: string, reply: string): Promise<[number, boolean]> => {
+    const archive = new SampleArchive()
+    archive.put('manifest.json', [archive.dockerImage(sampleImage([build]), ['app:1'])])
+    const source = await api.bed.file('app.tar', Buffer.from(await archive.tar()))
+    const { status, bytes } = await api.ask('POST', `/v1/deliveries?reply=${reply}`, {
+      body: { source, selector: 'all', id: 'job', asImage: {}, here: true },
+    })
+    return [status, bytes.includes('another content than the delivery job')]
+  }
+  for (const answer of [await send('first', 'end'), await send('first', 'end')]) assert.deepEqual(answer, [200, false])
+  for (const answer of [await send('second', 'end'), await send('second', 'start')]) assert.deepEqual(answer, [400, true])
+})

@@ -57,7 +57,7 @@ export async function sendImage(given: string, { to, as, load, engine, from, ...
   const context = await Context.open(flags)
   try {
     const path = await archiveOf(context)
-    const options = { ...flags, to, asImage, here: true }
+    const options = { ...flags, to, asImage, here: flags.here !== false }
     // An order that is repeated with the same id must have the same source. An upload is named by its bytes, so its source depends
     // neither on the path of a temporary file, nor on whether the agent can read the archive.
     const isUploaded = flags.upload === true || (flags.id !== undefined && (await isReadable(path)))

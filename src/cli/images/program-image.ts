@@ -7,13 +7,15 @@ import type { ImageSendOptions } from './image-send.ts'
 import {
   collect,
   examples,
+  NO_HERE_HELP,
+  NO_REQUIRE_ALL_HELP,
   REQUIRE_ALL_HELP,
   SELECTOR_HELP,
   verbose,
   apiCommand,
-  oneSelector,
   priorityFlag,
 } from '../arguments/shared-flags.ts'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
 const ENGINES = 'which engine: auto (all that are here), containerd, docker, podman, crio, k3s (RKE2 too)'
@@ -55,10 +57,13 @@ function addSetup(image: Command): void {
     .action(withAgent(async () => (await import('./image-check.ts')).imageCheck))
 }
 
+const RECEIVER_HAZARDS = ['absent-members', 'selector-unmatched'] as const
+
 /** `pull`, `ls`, `show`, `why`. */
 function addPulls(image: Command): void {
   verbose(apiCommand(image, 'pull <image>', 'preload an image on members before their engines pull it, with a receipt from each'))
-    .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
+    .requiredOption('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`)
+    .addOption(allowFlag(RECEIVER_HAZARDS))
     .option('--platform <platform>', "linux/arm64, or all; may be repeated; by default each machine's own", collect)
     .option('--timeout <time>', 'give up after 90s, 5m, 1h')
     .addOption(priorityFlag())
@@ -95,9 +100,14 @@ function addSend(image: Command): void {
       ),
     )
     .optionsGroup('Receivers:')
-    .option('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`, oneSelector)
+    .option('--to <selector>', `the receivers: all, ${SELECTOR_HELP}`)
+    // Without its positive form, Commander would set the flag by default, also over ssh.
+    .addOption(new Option('--here').hideHelp())
+    .option('--no-here', NO_HERE_HELP)
     .option('--require-all', REQUIRE_ALL_HELP)
+    .option('--no-require-all', NO_REQUIRE_ALL_HELP)
     .option('--standing', 'also deliver to members that join later, until it is cancelled, replaced or removed')
+    .option('--no-standing', 'end the standing order for these images, instead of inheriting it')
     .optionsGroup('The image:')
     .option('--as <name>', 'send the image under this name instead of its own')
     .option('--load', "also put it into each machine's engine, which then needs no image setup; with --ssh, the default")
@@ -112,6 +122,7 @@ function addSend(image: Command): void {
     .option('--then <hook>', "run this hook from each member's configuration once it has the image; with --ssh, a command")
     .option('--batch <sizes>', BATCH_HELP)
     .option('--max-failed <count>', MAX_FAILED_HELP)
+    .addOption(allowFlag([...RECEIVER_HAZARDS, 'source-open', 'image-unreachable', 'image-unfit']))
     .addHelpText(
       'after',
       '\nThe source is a file or directory, - for standard input, or else the name of an image. This machine is included if the selector matches it.' +
@@ -129,7 +140,8 @@ function addSend(image: Command): void {
 function addChanges(image: Command): void {
   const add = (name: string, action: ImageAction, description: string): Command =>
     apiCommand(image, `${name} <image>`, description)
-      .option('--to <selector>', `the members, instead of this machine alone: all, ${SELECTOR_HELP}`, oneSelector)
+      .option('--to <selector>', `the members, instead of this machine alone: all, ${SELECTOR_HELP}`)
+      .addOption(allowFlag(RECEIVER_HAZARDS))
       .addHelpText(
         'after',
         '\nExit code: 0 done, 3 a selected member has failed or did not answer, 1 this machine has failed, or no member has the image.',

@@ -1,13 +1,13 @@
 /** `polycast event`, `query`, `monitor`: the messages between members. */
-import type { ClusterEvent, EventSent, QueryEvent, ShownBytes } from '../../agent/api/http/schemas/schemas-gossip.ts'
+import type { ClusterEvent, QueryEvent, ShownBytes } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { MemberOutcome } from '../../agent/cluster/gossip/gossip-schemas.ts'
+import { allows, type Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import { count, formatTime, printable } from '../terminal/formatting.ts'
 import { givenBytes, MAX_EVENT_BYTES } from '../arguments/payload-input.ts'
 import { answersOf, namesText, receiptsOf } from '../terminal/outcome-view.ts'
-import type { EventView } from '../terminal/outcome-view.ts'
 
 /** The exit code if some members have missed an event or a query. */
 const SOME_FAILED = 3
@@ -19,6 +19,7 @@ export interface EventOptions {
   readonly to?: string
   readonly timeout?: string
   readonly requireAll?: boolean
+  readonly allow?: readonly Hazard[]
 }
 
 /** Runs `event`. */
@@ -31,38 +32,49 @@ export async function event(context: Context, name: string, payload: string | un
     to: options.to,
     timeoutMs: await milliseconds('--timeout', options.timeout),
     requireAll: options.requireAll,
+    allow: options.allow,
   }
   const sent = await context.api.json('POST /v1/events', { body })
-  const { text, isWell } = sentText(sent, { name, isAimed: options.to !== undefined, isTimed: options.timeout !== undefined })
-  tellStopped(context, sent.stopped, sent.report?.members)
-  context.report(sent, () => text)
-  return isWell ? 0 : SOME_FAILED
+  const { report, stopped, failed = [] } = sent
+  tellStopped(context, stopped, options)
+  if (report?.members === undefined) {
+    // Without a report, the agent names the members that are down. An early version reports only those that have not got the event.
+    const missing = report?.missing ?? failed
+    const result =
+      report === undefined
+        ? `${printable(name)} is sent`
+        : `${report.reached} of ${count(report.of, 'member')} got the event ${printable(name)}`
+    context.report(sent, () => `${result}${missing.length === 0 ? '' : `; missing: ${namesText(missing)}`}\n`)
+    return missing.length === 0 ? 0 : SOME_FAILED
+  }
+  const members = withStopped(report.members, stopped, options)
+  const needsHandler = options.to !== undefined && options.to !== 'all'
+  context.report(sent, () => receiptsOf(members, name, needsHandler))
+  return exitCodeOf(members, needsHandler)
 }
 
-/** Names the stopped members that have no line in the report. */
-function tellStopped(context: Context, stopped: readonly string[] = [], members: readonly MemberOutcome[] = []): void {
-  const listed = new Set(members.map(({ name }) => name))
-  const names = stopped.filter((name) => !listed.has(name))
-  if (names.length > 0 && !context.isJson) context.note(`polycast: Not included, because they are stopped: ${namesText(names)}.\n`)
+type Requiring = Pick<EventOptions, 'requireAll' | 'allow'>
+
+function skipsStopped(options: Requiring): boolean {
+  return !(options.requireAll ?? !allows(options, 'absent-members'))
 }
 
-/**
- * Gives stopped members the outcome `stopped`. When the selector names a stopped member, the API reports it as unknown, because older
- * programs know no other outcome for it.
- */
-function withStopped(members: readonly MemberOutcome[], stopped: readonly string[] = []): MemberOutcome[] {
-  const names = new Set(stopped)
-  return members.map((member) => (names.has(member.name) ? { ...member, outcome: 'stopped' } : member))
+/** Names the stopped members that `--no-require-all` leaves out. */
+function tellStopped(context: Context, stopped: readonly string[] | undefined, options: Requiring): void {
+  if (stopped !== undefined && skipsStopped(options) && !context.isJson)
+    context.note(`polycast: Not included, because they are stopped: ${namesText(stopped)}.\n`)
 }
 
-function sentText({ report, stopped }: EventSent, view: EventView): { text: string; isWell: boolean } {
-  const name = printable(view.name)
-  if (report === undefined) return { text: `${name} is sent\n`, isWell: true }
-  const { reached, of, missing, members } = report
-  if (members !== undefined) return receiptsOf(withStopped(members, stopped), view)
-  // An agent of an earlier version only lists the members that have not got the event.
-  const more = missing.length === 0 ? '' : `; missing: ${namesText(missing)}`
-  return { text: `${reached} of ${count(of, 'member')} got the event ${name}${more}\n`, isWell: missing.length === 0 }
+/** Gives stopped members the outcome `stopped`. An agent of 0.6.0 leaves them out, or calls them unknown if the selector names them. */
+function withStopped(members: readonly MemberOutcome[], stopped: readonly string[] | undefined, options: Requiring): MemberOutcome[] {
+  const outcomes = new Map(members.map((member) => [member.name, member]))
+  for (const name of stopped ?? []) if (!skipsStopped(options) || outcomes.has(name)) outcomes.set(name, { name, outcome: 'stopped' })
+  return [...outcomes.values()]
+}
+
+async function exitCodeOf(members: readonly MemberOutcome[], needsHandler: boolean): Promise<number> {
+  const { failedOf } = await import('../../agent/cluster/gossip/events/failed-members.ts')
+  return members.length > 0 && failedOf(members, needsHandler).length === 0 ? 0 : SOME_FAILED
 }
 
 /** The flags of `polycast query`. */
@@ -72,6 +84,7 @@ export interface QueryOptions {
   readonly timeout?: string
   readonly relayFactor?: string
   readonly requireAll?: boolean
+  readonly allow?: readonly Hazard[]
 }
 
 /** Runs `query`, which prints the answers as they arrive and then their number. */
@@ -84,6 +97,7 @@ export async function query(context: Context, name: string, payload: string | un
     timeoutMs: await milliseconds('--timeout', options.timeout),
     relayFactor: options.relayFactor === undefined ? undefined : await wholeNumber('--relay-factor', options.relayFactor),
     requireAll: options.requireAll,
+    allow: options.allow,
   }
   // Closing the connection ends a query early.
   for await (const line of context.api.lines('POST /v1/queries', { body, signal: context.interrupted })) {
@@ -92,25 +106,19 @@ export async function query(context: Context, name: string, payload: string | un
       if (context.isJson) return line.error.exitCode ?? 1
       throw new Failure(line.error)
     }
-    if (line.event === 'done') tellStopped(context, line.stopped, line.members)
-    if (!context.isJson) context.print(replyText(line))
-    if (line.event === 'done') return isAnswered(line, options.ack) ? 0 : SOME_FAILED
+    if (line.event === 'response' && !context.isJson) context.print(answerText(line))
+    if (line.event !== 'done') continue
+    tellStopped(context, line.stopped, options)
+    const members = line.members && withStopped(line.members, line.stopped, options)
+    if (!context.isJson)
+      context.print(members === undefined ? `${line.responses} of ${count(line.of, 'member')} answered\n` : answersOf(members))
+    // An early version reports no outcomes, so the number of acknowledgements decides.
+    return members !== undefined ? exitCodeOf(members, true) : !options.ack || line.acks >= line.of ? 0 : SOME_FAILED
   }
   return await endedEarly(context)
 }
 
-/** Whether a query succeeded. An older agent reports no outcomes, so the number of acknowledgements decides in that case. */
-function isAnswered({ acks, of, members }: Extract<QueryEvent, { event: 'done' }>, wantsAck: boolean): boolean {
-  return !wantsAck || (members === undefined ? acks >= of : answersOf(members).isWell)
-}
-
-function replyText(line: Exclude<QueryEvent, { event: 'error' }>): string {
-  if (line.event === 'ack') return ''
-  if (line.event === 'done') {
-    const { members, stopped, responses, of } = line
-    if (members === undefined) return `${responses} of ${count(of, 'member')} answered\n`
-    return answersOf(withStopped(members, stopped)).text
-  }
+function answerText(line: Extract<QueryEvent, { event: 'response' }>): string {
   const from = printable(line.from)
   return valueText(line)
     .split('\n')

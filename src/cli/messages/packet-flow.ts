@@ -1,6 +1,6 @@
 /** Steps that the bytes of a transport stream pass on their way through a command. */
 import { TsCutter } from '../../core/live/ts-cutter.ts'
-import { PACKET_BYTES } from '../../core/live/ts-packets.ts'
+import { GAP_PACKET, PACKET_BYTES } from '../../core/live/ts-packets.ts'
 
 /** A file is sent this far ahead of its playing time. The agent evens that out. */
 const LEAD_MS = 500
@@ -17,6 +17,19 @@ export async function* wholePackets(bytes: AsyncIterable<Buffer>): AsyncGenerato
     const end = all.length - (all.length % PACKET_BYTES)
     rest = all.subarray(end)
     if (end > 0) yield all.subarray(0, end)
+  }
+}
+
+/** Takes each `GAP_PACKET` out of whole packets, and calls `onGap` in its place. */
+export async function* withoutGapPackets(bytes: AsyncIterable<Buffer>, onGap: () => void): AsyncGenerator<Buffer> {
+  for await (const packets of bytes) {
+    let from = 0
+    for (let at = packets.indexOf(GAP_PACKET); at >= 0; at = packets.indexOf(GAP_PACKET, from)) {
+      if (at > from) yield packets.subarray(from, at)
+      onGap()
+      from = at + PACKET_BYTES
+    }
+    if (from < packets.length) yield packets.subarray(from)
   }
 }
 

@@ -30,6 +30,7 @@ export function addTopics(program: Command): void {
     )
     .option('--publisher-timeout <time>', 'how long to wait for a publisher that is down; 1h with --as, else 30s')
     .option('--verbose', 'also print topic, publisher and sequence number, and report when subscribed')
+    .addHelpText('after', '\nExit code: 3 if it has missed messages that are gone or were lost.')
     .action(withAgent(async () => (await import('./sub.ts')).sub, 'handle'))
   const topic = program.command('topic').description('list, clear and remove topics')
   apiCommand(topic, 'ls [pattern]', 'list publishers and listeners, with delays and missed messages').action(
@@ -62,7 +63,7 @@ export function addStreams(program: Command): void {
   apiCommand(stream, 'play <name>', 'print the addresses for players, or output the stream')
     .option('-o, --output <target>', '- for standard output, or udp://GROUP:PORT for set-top boxes')
     .option('--from <time>', 'begin this long ago (2m), or at a time (2026-01-31T12:00)')
-    .option('--allow-gaps', 'with --from: pass over parts that are gone, or whose machine is down')
+    .option('--allow-gaps', 'exit with 0 although parts were missed; with --from, pass over those that are gone or whose machine is down')
     .action(withAgent(async () => (await import('./stream-commands.ts')).playStream, 'end'))
   apiCommand(stream, 'ls', 'list the streams with their viewers, delays and skips').action(
     withAgent(async () => (await import('./stream-commands.ts')).listStreams),

@@ -1,32 +1,39 @@
 /** The flags and help of the commands for events, queries and state. */
 import type { Command } from 'commander'
-import { REQUIRE_ALL_HELP, SELECTOR_HELP, apiCommand, oneSelector } from '../arguments/shared-flags.ts'
+import { SELECTOR_HELP, apiCommand } from '../arguments/shared-flags.ts'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import { withAgent } from '../arguments/actions.ts'
+
+const WAIT_HELP = 'wait for members that are stopped or dead, for --timeout or else 30s'
+const SKIP_HELP = 'leave out members that are stopped'
 
 /** `event`, `query`, `state`, `monitor`. */
 export function addMessages(program: Command): void {
   apiCommand(program, 'event <name> [payload]', 'send an event to members; the payload - is standard input')
     .option('--coalesce', 'of several events with this name in quick succession, handlers need only the last')
-    .option('--to <selector>', `send it only to these members, and report which received it: ${SELECTOR_HELP}`, oneSelector)
-    .option('--report', 'report which members received it, and the results of handlers that end within 5s')
-    .option('--timeout <time>', 'like --report, with this wait for handlers: 30s, 5m; one that still runs then counts as failed')
-    .option('--require-all', `${REQUIRE_ALL_HELP}; without --to, like --to all`)
+    .option('--to <selector>', `send it only to these members, and report which received it: ${SELECTOR_HELP}`)
+    .option('--report', 'wait for the handlers, for up to 10m, and report their results')
+    .option('--timeout <time>', 'like --report, with this wait for handlers: 30s, 1h')
+    .option('--require-all', `${WAIT_HELP}; without --to, like --to all`)
+    .option('--no-require-all', SKIP_HELP)
+    .addOption(allowFlag(['absent-members', 'selector-unmatched']))
     .addHelpText(
       'after',
-      '\nExit code: 0 sent. With --to, --report or --timeout: 0 every selected member received it, 3 one did not, or a handler failed.' +
-        '\nA stopped member is named, and counts only with --require-all or if --to has its name.',
+      '\nExit code: 0 sent, 3 a member is dead or stopped. With --to also 3 if a member did not receive it.' +
+        '\nWith --report or --timeout also 3 if a handler failed or still runs, or if a member that --to names has none.',
     )
     .action(withAgent(async () => (await import('./event-commands.ts')).event))
   apiCommand(program, 'query <name> [payload]', 'query members; the payload - is standard input')
-    .option('--to <selector>', `the members to ask: all (the default), ${SELECTOR_HELP}`, oneSelector)
+    .option('--to <selector>', `the members to ask: all (the default), ${SELECTOR_HELP}`)
     .option('--no-ack', 'ask for no acknowledgements')
     .option('--timeout <time>', 'wait for 5s, 1m; the default depends on the size of the cluster')
-    .option('--require-all', REQUIRE_ALL_HELP)
+    .option('--require-all', WAIT_HELP)
+    .option('--no-require-all', SKIP_HELP)
+    .addOption(allowFlag(['absent-members', 'selector-unmatched']))
     .option('--relay-factor <n>', 'also relay answers through this many other members')
     .addHelpText(
       'after',
-      '\nExit code: 0 all answered, or their handler succeeded without output (or --no-ack); 3 a member is missing or failed, or nobody answered.' +
-        '\nA stopped member is named, and counts only with --require-all or if --to has its name.',
+      '\nExit code: 0 all answered, or their handler succeeded without output (or --no-ack); 3 a member is missing, stopped or failed.',
     )
     .action(withAgent(async () => (await import('./event-commands.ts')).query, 'handle'))
   addState(program)

@@ -32,14 +32,16 @@ export async function pub(context: Context, topic: string, payload: string | und
   const request = { path: await topicPath(topic), query: { lines, key, ttl, report }, isFrequent: true }
   const isGiven = payload !== undefined && payload !== '-'
   if (lines === true && !isGiven) return tell(context, await publishLines(context, request))
-  const bytes = isGiven ? bytesOf(context, payload) : await readInput(MAX_PAYLOAD_BYTES)
+  const bytes = isGiven ? await bytesOf(payload) : await readInput(MAX_PAYLOAD_BYTES)
   return tell(context, await context.api.json(ROUTE, { ...request, bytes }))
 }
 
 /** The bytes of an argument. Those that are not UTF-8 are known only on Linux, where `exactArguments` keeps them as it does for paths. */
-function bytesOf(context: Context, payload: string): Uint8Array {
+async function bytesOf(payload: string): Promise<Uint8Array> {
   if (process.platform !== 'linux' && payload.includes('\ufffd'))
-    context.note('polycast: the payload has U+FFFD, perhaps in the place of bytes that are not UTF-8; give those on standard input\n')
+    throw await failure('usage', {
+      reason: 'The payload has U+FFFD, perhaps in the place of bytes that are not UTF-8. Give it on standard input.',
+    })
   return pathToBytes(payload)
 }
 

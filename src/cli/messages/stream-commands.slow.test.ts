@@ -5,6 +5,7 @@ import { createServer, request as httpRequest, type IncomingMessage, type Server
 import type { AddressInfo } from 'node:net'
 import test, { type TestContext } from 'node:test'
 import { sampleSound } from '../../core/live/testing/sample-sound.ts'
+import { END_PACKET, END_PACKET_HEADER, GAP_PACKET } from '../../core/live/ts-packets.ts'
 
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
 const { run, start } = await import('../testing/test-cli.ts')
@@ -32,7 +33,7 @@ test('a file of which a proxy has dropped a part does not count as sent', async 
   const outcomes = [
     [413, /^polycast: The proxy at .* over the proxy's limit \(HTTP 413\).\n.*client_max_body_size/],
     [403, /^polycast: The proxy at .* has refused the request: HTTP 403/],
-    [502, /is back.\npolycast: The stream may lack a part of the file.*HTTP 502/],
+    [502, /is back.\npolycast: The stream may lack a part of its input.*HTTP 502/],
   ] as const
   for (const [status, words] of outcomes) {
     await all.test(`HTTP ${status}`, async (t) => {
@@ -81,4 +82,25 @@ test('a recording that a proxy ends as if it were whole goes on with the next by
   const { code, stderr } = await result
   assert.equal(code, 0, stderr)
   assert.ok(Buffer.concat(pieces).equals(sound))
+})
+
+test('a live player that has missed a part plays on, says so once, and exits with 3 unless gaps are allowed', async (t) => {
+  const sound = Buffer.from(sampleSound(0, 10))
+  const [before, after] = [sound.subarray(0, 2 * 188), sound.subarray(2 * 188)]
+  const plays = async (answers: Uint8Array[][], ...flags: string[]): Promise<[number | null, number]> => {
+    const agent = await serve(t, (_request, response) =>
+      response.writeHead(200, { [END_PACKET_HEADER]: 'true' }).end(Buffer.concat(answers.shift()!)),
+    )
+    const { child, result } = start(agent, ['stream', 'play', 'radio', '-o', '-', ...flags])
+    const pieces: Buffer[] = []
+    child.stdout!.on('data', (piece: Buffer) => pieces.push(piece))
+    const { code, stderr } = await result
+    assert.ok(Buffer.concat(pieces).equals(sound), stderr)
+    return [code, stderr.split('lacks a part of radio').length - 1]
+  }
+  const skipping = [before, GAP_PACKET, after, GAP_PACKET, END_PACKET]
+  assert.deepEqual(await plays([[sound, END_PACKET]]), [0, 0])
+  assert.deepEqual(await plays([skipping]), [3, 1])
+  assert.deepEqual(await plays([skipping], '--allow-gaps'), [0, 0])
+  assert.deepEqual(await plays([[before], [after, END_PACKET]]), [3, 1], 'the answer was cut off')
 })

@@ -1,4 +1,5 @@
 /** `polycast stream send|play|ls`. */
+import { fstatSync } from 'node:fs'
 import { onAbort } from '../../agent/base/waiting.ts'
 import { streamProblem } from '../../core/live/topic-names.ts'
 import { chainTable } from './chain-table.ts'
@@ -6,6 +7,7 @@ import type { Context } from '../client/context.ts'
 import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
 import { failure } from '../client/failure.ts'
 import { formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
+import { withoutGapPackets } from './packet-flow.ts'
 import { openInput } from './stream-input.ts'
 import { askForStream, playedBytes, type Past } from './stream-playing.ts'
 import { sendInput } from './stream-sending.ts'
@@ -19,6 +21,7 @@ interface SendOptions {
   readonly final?: boolean
 }
 
+const INCOMPLETE = 3
 const WAITING = 'Its viewers wait 30 s for the next source.'
 
 export async function sendStream(context: Context, name: string, source = '-', options: SendOptions): Promise<void> {
@@ -37,24 +40,41 @@ export async function sendStream(context: Context, name: string, source = '-', o
   context.report(sent, () => (mayResume ? `The input of ${ended}. ${WAITING}\n` : `${ended}\n`))
 }
 
+/** Plays on after a part was missed, since the rest is still wanted. The exit code is then 3, unless gaps are allowed. */
 export async function playStream(
   context: Context,
   name: string,
   options: { readonly output?: string; readonly from?: string; readonly allowGaps?: boolean },
-): Promise<void> {
-  const { output, from } = options
+): Promise<number> {
+  const { output } = options
   if (output !== undefined && output !== '-' && !/^udp:\/\//i.test(output))
     throw await failure('usage', { reason: `-o takes - or udp://GROUP:PORT. For a file: -o - > FILE.` })
-  if (options.allowGaps === true && from === undefined) throw await failure('usage', { reason: '--allow-gaps needs --from.' })
+  if (options.allowGaps === true && (options.from ?? output) === undefined)
+    throw await failure('usage', { reason: '--allow-gaps needs --from or -o.' })
   await checkName(name)
+  // A file needs every piece more than a short delay, so it gets a recording that begins now. The stream must be live all the same.
+  const isToFile = output === '-' && options.from === undefined && fstatSync(process.stdout.fd).isFile()
+  if (isToFile) (await askForStream(context, name)).destroy()
+  const { from, allowGaps } = isToFile ? { from: '1ms', allowGaps: true } : options
   const ago = from === undefined ? undefined : await timeOrAgo('--from', from)
-  const past = ago === undefined ? {} : { from: ago, gaps: options.allowGaps }
+  const past = ago === undefined ? {} : { from: ago, gaps: allowGaps }
   const fromAt = ago === undefined ? undefined : /^\d{4}-/.test(ago) ? Date.parse(ago) : Date.now() - (await milliseconds('--from', ago))
   const response = await askForStream(context, name, past)
+  let exitCode = 0
+  const onGap = (): void => {
+    if (options.allowGaps === true || exitCode !== 0) return
+    // A reader that closes the pipe ends the process before this function returns.
+    process.exitCode = exitCode = INCOMPLETE
+    const advice = isToFile
+      ? 'that is gone or out of reach'
+      : 'because it fell behind or was interrupted; with --from 1s nothing is skipped'
+    context.note(`polycast: the output lacks a part of ${name}${isToFile ? '' : ','} ${advice}\n`)
+  }
   try {
-    if (output === undefined) return await printAddresses(context, name, past)
-    const bytes = playedBytes(context, { name, fromAt, gaps: options.allowGaps }, response)
-    await (output === '-' ? context.copyOut(bytes) : sendDatagrams(output, bytes, warnOf(context)))
+    const bytes = withoutGapPackets(playedBytes(context, { name, fromAt, gaps: allowGaps }, response), onGap)
+    if (output === undefined) await printAddresses(context, name, past)
+    else await (output === '-' ? context.copyOut(bytes) : sendDatagrams(output, bytes))
+    return exitCode
   } finally {
     response.destroy()
   }

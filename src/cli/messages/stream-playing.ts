@@ -1,7 +1,7 @@
 /** Reads a stream from the agent, and goes on after a restart of the agent. A recording goes on with the very next byte, or fails. */
 import type { IncomingMessage } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { END_PACKET, END_PACKET_HEADER, PACKET_BYTES } from '../../core/live/ts-packets.ts'
+import { END_PACKET, END_PACKET_HEADER, GAP_PACKET, PACKET_BYTES } from '../../core/live/ts-packets.ts'
 import { Absence, isAway } from '../client/agent-absence.ts'
 import type { Context } from '../client/context.ts'
 import { failure, hasCode } from '../client/failure.ts'
@@ -34,7 +34,10 @@ export function askForStream({ api }: Context, name: string, query: Past = {}): 
   return api.bytes('GET /live/{file}', { path: { file: `${name}.ts` }, query, headers: { [END_PACKET_HEADER]: 'true' } })
 }
 
-/** Yields the bytes of the first answer and of those after it. Errors: stream-broken, and those that the agent answers. */
+/**
+ * Yields the bytes of the first answer and of those after it, with a `GAP_PACKET` for each part that was missed.
+ * Errors: stream-broken, and those that the agent answers.
+ */
 export async function* playedBytes(context: Context, playing: Playing, first: IncomingMessage): AsyncGenerator<Buffer> {
   const { name, fromAt, gaps } = playing
   const agent = Absence.endless(context)
@@ -60,6 +63,7 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
       if (fromAt === undefined) {
         if (live === undefined) break
         bytes = packetsOf((response = live))
+        yield Buffer.from(GAP_PACKET)
         continue
       }
       live?.destroy()

@@ -15,7 +15,7 @@ const RETRY_MS = 1000
 
 /**
  * Resolves when the input has ended. While the agent is away a file waits, and a live input is dropped, so that its encoder is not held up.
- * The agent confirms only a whole request. So after a break a file plays on for its viewers, but fails at its end.
+ * The agent confirms only a whole request. So after a break the input plays on for its viewers, but fails at its end.
  * Errors: stream-source-failed, stream-incomplete, proxy-refused, api-unreachable (the input has ended while the agent was away),
  * and those that the agent answers.
  */
@@ -65,7 +65,6 @@ export async function sendInput(
   } finally {
     bytes.destroy()
   }
-  if (input.isRecorded && firstBreak !== undefined)
-    throw await failure('stream-incomplete', { reason: firstBreak.message.replace(/\.$/, '') })
+  if (firstBreak !== undefined) throw await failure('stream-incomplete', { reason: firstBreak.message.replace(/\.$/, '') })
   return sent
 }

@@ -24,7 +24,7 @@ const SILENCE_MS = 3000
 
 /** Receives the packets that come to a group or port. RTP is put in order and loses its header. Errors: usage, and those of the socket. */
 export async function receiveDatagrams(address: string, warn: Warn): Promise<Readable> {
-  const target = await targetOf(address, 'input', warn)
+  const target = await targetOf(address, 'input')
   const bytes = new PassThrough({ highWaterMark: BUFFER_BYTES })
   const isWanted = senderFilter(target)
   const take = inOrder((payload) => void (bytes.writableNeedDrain || bytes.destroyed || bytes.write(payload)), /^rtp:/i.test(address), warn)
@@ -100,8 +100,8 @@ function inOrder(deliver: (payload: Buffer) => void, isRtp: boolean, warn: Warn)
 }
 
 /** Sends a stream evenly, at the pace at which it plays: set-top boxes have small buffers. Errors: usage, stream-output-failed. */
-export async function sendDatagrams(address: string, stream: AsyncIterable<Buffer>, warn: Warn): Promise<void> {
-  const target = await targetOf(address, 'output', warn)
+export async function sendDatagrams(address: string, stream: AsyncIterable<Buffer>): Promise<void> {
+  const target = await targetOf(address, 'output')
   const { host, port, isGroup, local, ttl } = target
   const socket = socketFor(target)
   try {
@@ -134,10 +134,9 @@ async function* timedPieces(stream: AsyncIterable<Buffer>): AsyncGenerator<{ pac
   yield* timed(cutter.flush())
 }
 
-async function targetOf(address: string, use: 'input' | 'output', warn: Warn): Promise<UdpAddress> {
+async function targetOf(address: string, use: 'input' | 'output'): Promise<UdpAddress> {
   const target = parseUdpAddress(address, use)
   if (typeof target === 'string') throw await failure('usage', { reason: target })
-  if (target.warning !== undefined) warn(target.warning)
   return target
 }
 

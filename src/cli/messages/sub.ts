@@ -1,4 +1,5 @@
 /** `polycast sub`. */
+import type { Missed } from '../../agent/live/topics/topic-api.ts'
 import { onAbort, unlessAborted } from '../../agent/base/waiting.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
@@ -17,13 +18,21 @@ interface SubOptions extends Pick<SubscribeOptions, 'last' | 'lastPerKey' | 'fro
 
 /** The most messages of one write. With --as, this many may come again after a kill -9. */
 const PRINTED_TOGETHER = 4096
+/** The exit code if messages were lost, other than by the subscriber's own choice or by their --ttl. */
+const SOME_LOST = 3
 const LINE_END = Buffer.from('\n')
 
 /** At Ctrl-C or SIGTERM, a worker with --as first ends and acknowledges the work that is under way. */
 export async function sub(context: Context, topics: readonly string[], options: SubOptions): Promise<number> {
   await milliseconds('--publisher-timeout', options.publisherTimeout)
   const { interrupted } = context
-  const subscriber = await open(context, topics, options).catch((error: unknown) =>
+  let hasLost = false
+  const onMissed = (missed: Missed): void => {
+    hasLost ||= missed.reason === 'gone' || missed.reason === 'reset'
+    if (context.isJson) context.printJson(missed)
+    else context.note(`polycast: ${printable(describeMissed(missed))}\n`)
+  }
+  const subscriber = await open(context, topics, { ...options, onMissed }).catch((error: unknown) =>
     interrupted.aborted ? undefined : Promise.reject(error),
   )
   if (subscriber === undefined) return INTERRUPTED
@@ -50,7 +59,7 @@ export async function sub(context: Context, topics: readonly string[], options: 
       await subscriber.acknowledge()
       left -= run.count
     }
-    return interrupted.aborted ? INTERRUPTED : 0
+    return interrupted.aborted ? INTERRUPTED : hasLost ? SOME_LOST : 0
   } finally {
     stopWatching?.()
     jobs?.close()
@@ -58,11 +67,14 @@ export async function sub(context: Context, topics: readonly string[], options: 
   }
 }
 
-async function open(context: Context, topics: readonly string[], options: SubOptions): Promise<Subscriber> {
+async function open(
+  context: Context,
+  topics: readonly string[],
+  options: SubOptions & Pick<SubscribeOptions, 'onMissed'>,
+): Promise<Subscriber> {
   const opening = Subscriber.open(context.api, topics, {
     ...options,
     since: options.since === undefined ? undefined : await timeOrAgo('--since', options.since),
-    onMissed: (missed) => (context.isJson ? context.printJson(missed) : context.note(`polycast: ${printable(describeMissed(missed))}\n`)),
     onWaiting: (waiting) => context.note(`polycast: ${printable(describeWaiting(waiting))}\n`),
     onLost: ({ message }) => context.note(`polycast: ${message} Waiting for it.\n`),
   })

@@ -12,16 +12,16 @@ test('senders are named as for ffmpeg and VLC, and others are kept out', () => {
   assert.deepEqual(passing('udp://@239.1.1.1:5000', '10.0.0.2'), ['10.0.0.2'])
 })
 
-test('any parameter is accepted, with a warning if the user may rely on it', () => {
-  const warningOf = (query: string, use: 'input' | 'output'): string | undefined => {
+test('a parameter that has no effect is refused, unless it only tunes ffmpeg', () => {
+  const refusalOf = (query: string, use: 'input' | 'output'): string | undefined => {
     const address = parseUdpAddress(`udp://239.1.1.1:5000?${query}`, use)
-    return typeof address === 'string' ? assert.fail(address) : address.warning
+    return typeof address === 'string' ? address : undefined
   }
   for (const use of ['input', 'output'] as const) {
-    assert.equal(warningOf('pkt_size=1316&fifo_size=9&overrun_nonfatal=1&ttl=4&localaddr=10.0.0.5', use), undefined)
-    assert.match(warningOf('source=10.0.0.1&fifo_size=9&timeout=1', use)!, /no effect here: source, timeout\. .* takes localaddr/)
+    assert.equal(refusalOf('pkt_size=1316&fifo_size=9&overrun_nonfatal=1&ttl=4&localaddr=10.0.0.5', use), undefined)
+    assert.match(refusalOf('source=10.0.0.1&fifo_size=9&timeout=1', use)!, /no effect here: source, timeout\. .* takes localaddr/)
   }
-  assert.match(warningOf('pkt_size=188&sources=camera', 'output')!, /no effect here: pkt_size, sources\./)
+  assert.match(refusalOf('pkt_size=188&sources=camera', 'output')!, /no effect here: pkt_size, sources\./)
 })
 
 test('an invalid sender is refused', () => {

@@ -17,8 +17,6 @@ export interface UdpAddress {
   /** The only senders to listen to; empty for all. */
   readonly sources: readonly string[]
   readonly blocked: readonly string[]
-  /** A sentence about the parameters that have no effect here, if the user may rely on one of them. */
-  readonly warning: string | undefined
 }
 
 /** The size of the datagrams of an output. */
@@ -46,7 +44,7 @@ export function parseUdpAddress(address: string, use: 'input' | 'output'): UdpAd
   if (wrong !== undefined) return `The sender "${wrong}" in ${address} is not an IPv${isIP(host)} address.`
   const [family, local] = [isIP(host) === 6 ? ('ipv6' as const) : ('ipv4' as const), options.get('localaddr') ?? undefined]
   const isGroup = /^(?:22[4-9]\.|23\d\.|ff)/i.test(host)
-  return { host, port, family, isGroup, local, ttl, sources, blocked, warning: warningOf(options, use) }
+  return ignoredIn(options, use) ?? { host, port, family, isGroup, local, ttl, sources, blocked }
 }
 
 /** Makes the test of a datagram's sender. The kernel filters only groups, and only those that no other socket has joined. */
@@ -65,7 +63,8 @@ export function senderFilter({ sources, blocked, family }: UdpAddress): (sender:
   }
 }
 
-function warningOf(options: URLSearchParams, use: 'input' | 'output'): string | undefined {
+/** A sentence about the parameters that would have no effect, although the user may rely on them. */
+function ignoredIn(options: URLSearchParams, use: 'input' | 'output'): string | undefined {
   const isHarmless = (name: string): boolean =>
     TUNING.has(name) || name === 'ttl' || (name === 'pkt_size' && (use === 'input' || Number(options.get(name)) === DATAGRAM_BYTES))
   const ignored = [...new Set(options.keys())].filter((name) => !PARAMETERS[use].includes(name) && !isHarmless(name))

@@ -1,6 +1,6 @@
 /** The flags and help of the commands that secure a cluster. `join` is in program-cluster.ts, since unsecured clusters use it too. */
 import type { Command } from 'commander'
-import { collect, ownFiles, SELECTOR_HELP, apiCommand, oneSelector, examples } from '../arguments/shared-flags.ts'
+import { collect, ownFiles, SELECTOR_HELP, apiCommand, examples } from '../arguments/shared-flags.ts'
 import { standalone, withAgent } from '../arguments/actions.ts'
 
 /** `token`, `revoke`, `init`, `ca`, `keys`, `keygen`. */
@@ -46,7 +46,7 @@ function addTokens(program: Command): void {
       collect,
     )
     .optionsGroup('Limits of the role deliver:')
-    .option('--to <selector>', `with --role deliver: only to these members: ${SELECTOR_HELP}`, oneSelector)
+    .option('--to <selector>', `with --role deliver: only to these members: ${SELECTOR_HELP}`)
     .option('--dest <dir>', 'with --role deliver: only below this directory; may be repeated', collect)
     .option('--owner <account>', 'with --to or --dest: it may give files to this user or group; may be repeated', collect)
     .option(

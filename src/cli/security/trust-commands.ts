@@ -61,7 +61,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     name,
     uses: uses === undefined ? undefined : Number(uses),
     group: options.group === true ? '' : options.group,
-    tags: options.tag && (await tagsOf('--tag', options.tag, (text) => context.note(text))),
+    tags: options.tag && (await tagsOf('--tag', options.tag)),
     isLimited: options.limited,
     services: services as TokenOrder['services'],
     lifetimeMs,

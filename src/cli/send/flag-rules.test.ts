@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Command } from 'commander'
 import { createProgram } from '../program.ts'
-import { flagsOnDirectWay, idleFlagNotes, refuseByWay, refuseCombinations } from './flag-rules.ts'
+import { flagsOnDirectWay, refuseByWay, refuseCombinations } from './flag-rules.ts'
 import { SEND_FLAGS } from './send-flags.ts'
 
 async function commandOf(name: string): Promise<Command> {
@@ -44,6 +44,7 @@ test('each flag that comes with --ssh is refused without it, in every command', 
 
 test('a flag that needs agents is refused with --ssh, with the reason and the next step', async () => {
   await assert.rejects(check('send', 'a --ssh web1 --standing'), /--standing cannot be combined with --ssh, because no agent .* up --ssh/)
+  await assert.rejects(check('undo', 'a --ssh web1 --allow absent-members'), /every listed host counts/)
   const refused = {
     'send a': 'to=all here detach watch pause=1s upload agent-path api=a token-file=a window=a skip-absent require-inventory',
     'image send a': 'to=all standing detach upload api=a token-file=a',
@@ -62,7 +63,7 @@ test('a flag that needs agents is refused with --ssh, with the reason and the ne
 test('flags that contradict each other, or lack another one, are refused', async () => {
   const refusals = {
     '--watch -n': /--watch cannot be combined with --dry-run, because/,
-    '--once a --release --standing': /--once cannot be combined with --standing/,
+    '--then a --no-then': /--no-then cannot be combined with --then/,
     '--max-failed 1': /--max-failed needs --batch or --once, because .* Add --batch or --once/,
     '--shared a': /--shared needs --release/,
   }
@@ -71,34 +72,20 @@ test('flags that contradict each other, or lack another one, are refused', async
     await refuseCombinations(await valuesOf(flags))
 })
 
-test('a flag without an effect on the source, the kind of delivery or the way gets a note', async () => {
-  const cases = [
-    ['/a', '--header a:b --no-stale-if-error --s3-region r --fresh --copy-links', '--header --no-stale-if-error --s3-region'],
-    ['https://example.com/a', '--header a:b --s3-region r --fresh --copy-links', '--copy-links --s3-region'],
-    ['S3://bucket/a', '--s3-region r --source-key k', ''],
-    ['file:///a', '--copy-links --source-key k', '--source-key'],
-    ['name:a', '--fresh --times', '--fresh'],
-    ['hf://a/b', '--times --source-key k', '--times --source-key'],
-    ['s3://bucket/a/', '--times --stale-if-error', ''],
-    ['s3://bucket/a', '--ssh web1 --times --stale-if-error', '--times --stale-if-error'],
-    ['/a', '--release --force --hook-output', '--force'],
-    ['/a', '--require-all --hook-output', '--hook-output'],
-    ['/a', '--ssh web1 --require-all --then a --hook-timeout 1s', '--require-all'],
-  ] as const
-  for (const [source, flags, idle] of cases) {
-    const notes = idleFlagNotes(source, await valuesOf(flags))
-    assert.equal(notes.map((note) => note.split(' has no effect here, because ')[0]).join(' '), idle)
-  }
+test('a flag whose promise holds anyway passes, and one that needs the memory of agents is refused over ssh', async () => {
+  await check('send', 'a --ssh web1 --require-all --no-stale-if-error --relay-port 1 --hook-timeout 1s')
+  for (const flag of ['--stale-if-error', '--source-key=a'])
+    await assert.rejects(check('send', `https://example.com/a --ssh web1 ${flag}`), /only installed agents remember/)
 })
 
 test('only the flags and values that a shell cannot carry out change the way', async () => {
   const named = async (kind: 'relays' | 'prefers', flags: string): Promise<string> =>
-    flagsOnDirectWay(kind, '/a', await valuesOf(flags))
+    flagsOnDirectWay(kind, await valuesOf(flags))
       .map(({ flag }) => flag)
       .join()
   for (const flags of ['--priority low', '--priority high', '--release', '--replace']) assert.equal(await named('relays', flags), flags)
   assert.equal(await named('relays', '--batch 1'), '--batch')
-  assert.equal(await named('relays', '--priority Normal --differences always --header a:b --then a --check a --delete'), '')
+  assert.equal(await named('relays', '--priority Normal --differences always --then a --check a --delete'), '')
   assert.equal(await named('prefers', '--differences always'), '--differences always')
   assert.equal(await named('prefers', '--differences off'), '')
 })

@@ -1,6 +1,5 @@
-/** Applies the table of `send`'s flags to those of a command: its refusals, its notes, and the flags that decide the way over ssh. */
-import { isAbsolute } from 'node:path'
-import { OTHER_FLAGS, SEND_FLAGS, type DirectEffect, type FlagName, type FlagRow, type FlagScope } from './send-flags.ts'
+/** Applies the table of `send`'s flags to those of a command: its refusals, and the flags that decide the way over ssh. */
+import { OTHER_FLAGS, SEND_FLAGS, type FlagName, type FlagRow } from './send-flags.ts'
 
 /** The values of a command's flags, as Commander gives them. */
 type Values = { readonly [Name in FlagName]?: unknown }
@@ -12,61 +11,39 @@ interface GivenFlag {
   readonly row: FlagRow
 }
 
-/** `source` is that of the order: an absolute path, a URL or a content. */
-const SCOPES: Record<FlagScope, (source: string, values: Values) => boolean> = {
-  paths: isPath,
-  URLs: isUrl,
-  'URLs other than hf://': (source) => isUrl(source) && !/^hf:/i.test(source),
-  'paths and URLs': (source) => isPath(source) || isUrl(source),
-  'paths, contents and s3:// prefixes': (source) => !isUrl(source) || /^s3:\/\/(?:[^/]*|.*\/)$/i.test(source),
-  's3:// sources': (source) => /^s3:\/\//i.test(source),
-  'deliveries without --release': (_source, { release }) => release === undefined,
-  // A release that fails may run the hooks of the one before it.
-  hooks: (_source, { then, check, release }) => (then ?? check ?? release) !== undefined,
-}
-
 /** Refuses a flag that needs `--ssh`, or that needs agents. `command` is the last word of the command's name. Errors: usage. */
 export async function refuseByWay(command: string, values: Values): Promise<void> {
   const isOverSsh = values.ssh !== undefined
-  for (const { flag, row } of givenFlags(values, { ...SEND_FLAGS, ...OTHER_FLAGS[command] })) {
+  for (const { flag, value, row } of givenFlags(values, { ...SEND_FLAGS, ...OTHER_FLAGS[command] })) {
     const effect = isOverSsh ? row.relayed : row.agents
-    if (effect.kind === 'refused')
+    if (effect.kind === 'refused' && value !== (row.holds ?? false))
       await refuse(`${flag} ${isOverSsh ? 'cannot be combined with' : 'needs'} --ssh, because ${effect.reason}. ${effect.next}`)
   }
+  const idle = (values.allow as string[] | undefined)?.find((code) => code === 'absent-members' || code === 'selector-unmatched')
+  if (isOverSsh && idle !== undefined)
+    await refuse(`--allow ${idle} cannot be combined with --ssh, because every listed host counts. Leave out hosts with --ssh-except.`)
 }
 
 /** Refuses flags of `send` that contradict each other, or that lack another one. Errors: usage. */
 export async function refuseCombinations(values: Values): Promise<void> {
-  for (const { flag, row } of givenFlags(values)) {
+  const isSet = (name: string): boolean => (values[name as FlagName] ?? false) !== false
+  for (const { flag, row } of givenFlags(values).filter(({ value }) => value !== false)) {
     const { needs, excludes = {} } = row
-    if (needs?.oneOf.every((other) => values[other] === undefined) === true) {
+    if (needs?.oneOf.some(isSet) === false) {
       const others = needs.oneOf.map((other) => flagOf(other)).join(' or ')
       await refuse(`${flag} needs ${others}, because ${needs.reason}. Add ${others}, or leave out ${flag}.`)
     }
     for (const [other, why] of Object.entries(excludes))
-      if (values[other as FlagName] !== undefined) await refuse(`${flag} cannot be combined with ${flagOf(other)}, because ${why}`)
+      if (isSet(other)) await refuse(`${flag} cannot be combined with ${flagOf(other)}, because ${why}`)
   }
 }
 
-/** A sentence for each flag that has no effect on this delivery, whichever way its hosts take. */
-export function idleFlagNotes(source: string, values: Values): string[] {
-  return givenFlags(values).flatMap(({ flag, row }) => {
-    if (!isInScope(row, source, values)) return `${flag} has no effect here, because it is only for ${row.scope}.`
-    const effect = values.ssh === undefined ? row.agents : row.relayed
-    return effect.kind === 'idle' ? `${flag} has no effect here, because ${effect.reason}.` : []
-  })
-}
-
-/** The flags that have this effect on the direct way, except those that `idleFlagNotes` names. */
-export function flagsOnDirectWay(
-  kind: Exclude<DirectEffect['kind'], 'works'>,
-  source: string,
-  values: Values,
-): { flag: string; reason: string }[] {
+/** The flags that have this effect on the direct way. */
+export function flagsOnDirectWay(kind: 'relays' | 'prefers', values: Values): { flag: string; reason: string }[] {
   return givenFlags(values).flatMap(({ flag, value, row }) => {
-    const { relayed, direct } = row
-    if (direct.kind !== kind || relayed.kind === 'idle' || !isInScope(row, source, values)) return []
-    if (!('values' in direct)) return { flag, reason: direct.reason }
+    const { direct } = row
+    if (direct.kind !== kind || value === false) return []
+    if (direct.values === undefined) return { flag, reason: direct.reason }
     return direct.values.includes(String(value)) ? { flag: `${flag} ${String(value)}`, reason: direct.reason } : []
   })
 }
@@ -81,18 +58,6 @@ function givenFlags(values: Readonly<Record<string, unknown>>, rows: Readonly<Re
     const value = values[name]
     return value === undefined ? [] : { flag: flagOf(name, value), value, row }
   })
-}
-
-function isInScope({ scope }: FlagRow, source: string, values: Values): boolean {
-  return scope === undefined || SCOPES[scope](source, values)
-}
-
-function isPath(source: string): boolean {
-  return isAbsolute(source) || /^file:\/\//i.test(source)
-}
-
-function isUrl(source: string): boolean {
-  return !isPath(source) && source.includes('://')
 }
 
 async function refuse(reason: string): Promise<never> {

@@ -1,6 +1,6 @@
 /**
  * The table of `send`'s flags: what each one does with agents, on the relayed way and on the direct way. `flag-rules.ts` makes the
- * refusals, the notes and the choice of the way from it, and `npm run docs` makes docs/reference/send-flags.md.
+ * refusals and the choice of the way from it, and `npm run docs` makes docs/reference/send-flags.md.
  */
 import type { SshFlags } from '../ssh/program-ssh.ts'
 import type { SendOptions } from './send.ts'
@@ -16,33 +16,22 @@ export type FlagName =
 export type FlagEffect =
   | { readonly kind: 'works'; readonly how?: string }
   | { readonly kind: 'refused'; readonly reason: string; readonly next: string }
-  | { readonly kind: 'idle'; readonly reason: string }
 
 /**
  * The direct way has two more effects, which `values` may limit. With `relays`, all hosts take the relayed way. With `prefers`, a host that
- * cannot run the program stays on the direct way, where the flag is idle.
+ * cannot run the program stays on the direct way, where the flag has less effect.
  */
 export type DirectEffect =
   | Exclude<FlagEffect, { kind: 'refused' }>
   | { readonly kind: 'relays' | 'prefers'; readonly reason: string; readonly values?: readonly string[] }
-
-/** The deliveries that a flag is for. It is idle in all others. */
-export type FlagScope =
-  | 'paths'
-  | 'URLs'
-  | 'URLs other than hf://'
-  | 'paths and URLs'
-  | 'paths, contents and s3:// prefixes'
-  | 's3:// sources'
-  | 'deliveries without --release'
-  | 'hooks'
 
 /** The way is chosen while the command runs, so both ways over ssh refuse a flag, or neither does. */
 export type FlagRow = { readonly agents: FlagEffect } & (
   | { readonly relayed: Exclude<FlagEffect, { kind: 'refused' }>; readonly direct: DirectEffect }
   | { readonly relayed: Extract<FlagEffect, { kind: 'refused' }>; readonly direct: Extract<FlagEffect, { kind: 'refused' }> }
 ) & {
-    readonly scope?: FlagScope
+    /** The value whose promise holds even where the flag is refused, so that it passes. By default that is false, the negation. */
+    readonly holds?: boolean
     /** The flag is refused without one of these. */
     readonly needs?: { readonly oneOf: readonly FlagName[]; readonly reason: string }
     /** The flags that it cannot be combined with, each with the reason and the next step. */
@@ -52,6 +41,7 @@ export type FlagRow = { readonly agents: FlagEffect } & (
 const WORKS = { kind: 'works' } as const
 const EVERYWHERE = { agents: WORKS, relayed: WORKS, direct: WORKS } as const
 const INSTALL = 'Install agents with polycast up --ssh, and send with --to.'
+const CONTRADICTS = 'they contradict each other. Leave out one of the two.'
 const LEAVE_OUT = 'Leave the flag out.'
 
 const NEEDS_LOGIN = sshOnly('only hosts are logged in to')
@@ -59,21 +49,18 @@ const NEEDS_SUDO = sshOnly('an agent works as its own user')
 const NEEDS_LIST = sshOnly('it chooses among the listed hosts')
 const NEEDS_PROGRAM = sshOnly('an installed agent has its own program and data directory')
 const NAMES_AGENT = agentsOnly('the command then talks to no installed agent', 'Leave out one of the two.')
-const ALWAYS_ALL = { kind: 'idle', reason: 'every listed host counts anyway, and one that is down is not dialled again' } as const
 const NAMES_ONLY = works('only a name; a repeat sends again, or is refused for a release')
 const HOOK = { agents: works("a hook's name"), relayed: works('a command'), direct: works('a command') } as const
 const RELEASING = relayedOnly('a shell keeps no releases')
 const OF_RELEASE = { ...RELEASING, needs: { oneOf: ['release'], reason: 'it applies only to a release' } } as const
-const OF_URL = { ...relayedOnly('only an agent reads a URL'), scope: 'URLs' } as const
-const FORGOTTEN = { kind: 'idle', reason: 'only installed agents remember what a URL gave before' } as const
-const OF_EARLIER_READ = { ...OF_URL, relayed: FORGOTTEN, direct: FORGOTTEN } as const
-const OF_S3 = { ...OF_URL, scope: 's3:// sources' } as const
+const OF_URL = relayedOnly('only an agent reads a URL')
+const OF_EARLIER_READ = agentsOnly('only installed agents remember what a URL gave before', LEAVE_OUT)
 const BATCHING = relayedOnly('only agents take turns')
 
 export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   to: agentsOnly('it chooses among the members of a cluster', 'Choose among hosts with --ssh-group or --ssh-except.'),
   here: agentsOnly('only the listed hosts receive', 'Add this machine to the list.'),
-  requireAll: { agents: WORKS, relayed: ALWAYS_ALL, direct: ALWAYS_ALL },
+  requireAll: { ...agentsOnly('every listed host counts', 'Leave out hosts with --ssh-except.'), holds: true },
   requireInventory: agentsOnly('only a lasting cluster knows the machines that are off', 'Leave the flag out: every listed host counts.'),
   standing: agentsOnly('no agent stays behind to serve machines that come later', INSTALL),
   dest: {
@@ -84,6 +71,7 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   mkdir: EVERYWHERE,
 
   dryRun: EVERYWHERE,
+  allow: EVERYWHERE,
   timeout: EVERYWHERE,
   rate: { ...EVERYWHERE, direct: works('for all hosts together') },
   priority: { ...EVERYWHERE, direct: { kind: 'relays', values: ['low', 'high'], reason: 'a shell does not see the other traffic' } },
@@ -106,20 +94,16 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   exclude: EVERYWHERE,
   include: EVERYWHERE,
   excludeFrom: EVERYWHERE,
-  copyLinks: { ...EVERYWHERE, scope: 'paths' },
+  copyLinks: EVERYWHERE,
   allowEmpty: EVERYWHERE,
 
-  delete: {
-    ...EVERYWHERE,
-    scope: 'deliveries without --release',
-    excludes: { replace: '--replace already removes all other files. Leave out one of the two.' },
-  },
-  replace: { ...relayedOnly('a shell cannot swap two directories in one step'), scope: 'deliveries without --release' },
+  delete: EVERYWHERE,
+  replace: relayedOnly('a shell cannot swap two directories in one step'),
   maxDelete: { ...EVERYWHERE, excludes: { release: 'a release is written to a new folder. Leave out --max-delete.' } },
   mode: EVERYWHERE,
   owner: EVERYWHERE,
   group: EVERYWHERE,
-  times: { ...EVERYWHERE, scope: 'paths, contents and s3:// prefixes' },
+  times: EVERYWHERE,
 
   release: RELEASING,
   keep: OF_RELEASE,
@@ -131,10 +115,13 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
     ...OF_RELEASE,
     ...HOOK,
     direct: RELEASING.direct,
-    excludes: { standing: 'a standing order might have no first member. Send it with --once, and then again with --standing.' },
   },
   check: { ...HOOK, excludes: { release: 'it tests a single file. Test a release with --before.' } },
-  hookOutput: { ...EVERYWHERE, scope: 'hooks' },
+  noShared: OF_RELEASE,
+  noBefore: { ...EVERYWHERE, excludes: { before: CONTRADICTS } },
+  noThen: { ...EVERYWHERE, excludes: { then: CONTRADICTS } }, // oxlint-disable-line unicorn/no-thenable -- it is the flag --then
+  noCheck: { ...EVERYWHERE, excludes: { check: CONTRADICTS } },
+  hookOutput: EVERYWHERE,
   batch: BATCHING,
   maxFailed: { ...BATCHING, needs: { oneOf: ['batch', 'once'], reason: 'without batches all members switch at once' } },
   skipAbsent: {
@@ -142,7 +129,7 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
     needs: { oneOf: ['batch'], reason: 'without batches no member waits for another' },
   },
   window: agentsOnly('no agent stays behind to wait for those hours', INSTALL),
-  force: { ...EVERYWHERE, scope: 'deliveries without --release' },
+  force: EVERYWHERE,
 
   upload: {
     ...agentsOnly('the source is always read on this machine', LEAVE_OUT),
@@ -150,15 +137,15 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   },
   agentPath: agentsOnly('the source is always read on this machine', "Run the command on the agent's machine, without the flag."),
   name: EVERYWHERE,
-  fresh: { ...EVERYWHERE, direct: works('it always reads the whole source'), scope: 'paths and URLs' },
+  fresh: { ...EVERYWHERE, direct: works('it always reads the whole source') },
   header: OF_URL,
-  sourceKey: { ...OF_EARLIER_READ, scope: 'URLs other than hf://' },
+  sourceKey: OF_EARLIER_READ,
   staleIfError: OF_EARLIER_READ,
-  s3Endpoint: OF_S3,
-  s3Region: OF_S3,
-  s3PathStyle: OF_S3,
-  s3Profile: OF_S3,
-  s3Anonymous: OF_S3,
+  s3Endpoint: OF_URL,
+  s3Region: OF_URL,
+  s3PathStyle: OF_URL,
+  s3Profile: OF_URL,
+  s3Anonymous: OF_URL,
 
   ssh: { ...EVERYWHERE, agents: works('`--to` takes its place') },
   sshGroup: NEEDS_LIST,
@@ -170,16 +157,12 @@ export const SEND_FLAGS: Readonly<Record<FlagName, FlagRow>> = {
   sudoPasswordFile: NEEDS_SUDO,
   sshCommand: NEEDS_LOGIN,
   sshTimeout: NEEDS_LOGIN,
-  relayPort: {
-    agents: sshOnly('an installed agent has its own ports').agents,
-    relayed: WORKS,
-    direct: { kind: 'idle', reason: 'hosts do not connect to each other' },
-  },
+  relayPort: sshOnly('an installed agent has its own ports'),
   sshCache: NEEDS_PROGRAM,
-  sshProgram: { agents: NEEDS_PROGRAM.agents, relayed: WORKS, direct: { kind: 'idle', reason: 'hosts get no program' } },
+  sshProgram: NEEDS_PROGRAM,
   sshClean: NEEDS_PROGRAM,
   sshWay: sshOnly('members always pass the bytes on'),
-  hookTimeout: { ...sshOnly('each agent has its own limit', 'Set the option hook-timeout on the members.'), scope: 'hooks' },
+  hookTimeout: sshOnly('each agent has its own limit', 'Set the option hook-timeout on the members.'),
 
   api: NAMES_AGENT,
   tokenFile: NAMES_AGENT,

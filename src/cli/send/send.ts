@@ -1,5 +1,6 @@
 /** `polycast send`: a delivery with a receipt from each member. */
-import { isAbsolute } from 'node:path'
+import { isAbsolute, sep } from 'node:path'
+import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../core/lib/priority.ts'
 import { onAbort } from '../../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
@@ -18,7 +19,6 @@ import { isOwnHost } from '../client/token.ts'
 import { OtherAgents } from '../deliveries/fallback-agents.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
-import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from './source-checks.ts'
 
 /** A cancel waits only this long for an agent that is away, because the user wants the command to end. A restart takes less. */
 const MAX_PARTING_MS = 15_000
@@ -51,12 +51,17 @@ export interface SendOptions extends CommonOptions, SourceFlags {
   readonly replace?: boolean
   readonly maxDelete?: string
   readonly copyLinks?: boolean
+  readonly allow?: readonly Hazard[]
   readonly allowEmpty?: boolean
   readonly dryRun?: boolean
   readonly release?: boolean
   readonly keep?: string
   readonly force?: boolean
   readonly shared?: readonly string[]
+  readonly noShared?: readonly string[]
+  readonly noBefore?: boolean
+  readonly noThen?: boolean
+  readonly noCheck?: boolean
   readonly before?: string
   readonly then?: string
   readonly batch?: string
@@ -85,15 +90,8 @@ export async function send(source: string, options: SendOptions): Promise<number
 export async function sendWith(context: Context, source: string, options: SendOptions): Promise<number> {
   const given = await sendOrderOf(source, { ...options, to: await selectorOf(context, options.to) }, context.api)
   await keepKeys(given, options, context)
-  await warnOfIdleFlags(context, given, options)
-  const isListedHere = options.agentPath !== true && options.watch !== true && options.asImage === undefined
-  if (isListedHere) await refuseEmptyRelease(given)
-  const prepare = async (): Promise<SendOrder> => {
-    const ready = await uploadIfMeant(context, given, options)
-    return isListedHere ? confirmLosses(context, ready, given) : ready
-  }
   for (let isFirst = true; ; isFirst = false) {
-    const body = await prepare().catch((error: unknown) => {
+    const body = await uploadIfMeant(context, given, options).catch((error: unknown) => {
       if (!context.interrupted.aborted || hasCode(error, 'upload-timeout')) throw error
     })
     if (body === undefined) return INTERRUPTED
@@ -118,8 +116,8 @@ async function giveOrder(context: Context, body: SendOrder, options: SendOptions
 /**
  * Uploads the order's source if it is a path on this machine that the agent should not read itself. Returns the order to give.
  *
- * An agent is left out of its own orders because the user's machine has the source. That does not hold for a command on another machine, so
- * its order includes the agent. Only `all` with a URL or a content still means all the others.
+ * The agent decides whether it is a receiver itself (`isHereOf`). An agent of 0.6.0 is one only on request, so a command on another machine
+ * asks for that. Under `all` without a destination, an agent that shares the command's machine has the source, and is left out.
  */
 async function uploadIfMeant(context: Context, given: SendOrder, options: SendOptions): Promise<SendOrder> {
   const isAgentPath = options.agentPath === true
@@ -129,22 +127,29 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   if (!isPath && (isForced || isAgentPath))
     throw await failure('usage', { reason: `${isForced ? '--upload' : '--agent-path'} takes a file or directory, not a URL or a content.` })
   const isRemote = !isOwnHost(new URL(context.api.url).hostname)
-  // When the user gave a token, a local address may be a tunnel to an agent on another machine.
-  const isOwnAgent = !context.api.hasGivenToken && !isRemote
-  if (!isPath) return isRemote && given.selector !== 'all' ? { ...given, here: true } : given
-  const { asAgentsDirectory, isTooOldFor } = await import('./upload/older-agent.ts')
-  const isOlder = await isTooOldFor(context, given)
-  if (isOlder && (isAgentPath || options.watch === true)) return asAgentsDirectory(context, given)
+  if (!isPath) return isRemote && given.selector !== 'all' ? { here: true, ...given } : given
+  const { refuseIfTooOld, withKnownFields } = await import('./upload/older-agent.ts')
+  await refuseIfTooOld(context, given)
   // The agent may run as another user, who need not be able to read all of the sources' directories.
-  const isNeeded = isForced || isOlder || options.gathered?.isScattered === true
-  if (isOwnAgent && !isNeeded) return given
-  if (!isNeeded && !(await (await import('./upload/whose-path.ts')).isUploaded(context, given, isAgentPath))) return given
+  const isNeeded = isForced || options.gathered?.isScattered === true
+  // A local address may be a tunnel to another machine. With a given token, `isUploaded` also has to find out the caller's rights.
+  const mayBeOwn = !isNeeded && !isRemote && !context.api.hasGivenToken
+  if (mayBeOwn && !(await (await import('./upload/agent-machine.ts')).hasOtherRoot(context))) {
+    // A watch holds back open files itself.
+    if (options.watch !== true) await (await import('./upload/hidden-writers.ts')).refuseHiddenWriters(context, given)
+    return withKnownFields(context, given)
+  }
+  if (!isNeeded && !(await (await import('./upload/whose-path.ts')).isUploaded(context, given, isAgentPath)))
+    return withKnownFields(context, given)
   if (options.watch === true)
     throw await failure('usage', {
       reason: '--watch does not upload. Run it on a member, or run send again after each change: only the changed chunks are uploaded.',
     })
   const { upload } = await import('./upload/path-upload.ts')
-  const { order: uploaded, result } = await upload(context, isRemote || isForced ? { ...given, here: true } : given)
+  // The order will name the uploaded content, which is another one for each version.
+  const named = await withKnownFields(context, { typedSource: withSlashes(given.source), ...given })
+  const { isHereOf } = await import('../../agent/cluster/membership/selector.ts')
+  const { order: uploaded, result } = await upload(context, { here: isRemote || isForced || isHereOf(named), ...named })
   // With --detach, the output must be a single JSON document, so the result of the upload is left out.
   if (context.isJson && options.detach !== true) context.printJson(result)
   return uploaded
@@ -260,7 +265,7 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
   const { mode, owner, group, times, delete: deletes, replace, maxDelete } = options
   if (mode !== undefined && !/^[0-7]{3,4}$/.test(mode))
     throw await failure('usage', { reason: `--mode ${mode} is not permission bits in octal, such as 0640.` })
-  if (owner === '' || owner?.includes(':') === true)
+  if (owner?.includes(':') === true)
     throw await failure('usage', { reason: `--owner ${owner} is not one user: the group has a flag of its own, --group.` })
   const placing: Placing = {
     ...(mode === undefined ? {} : { mode }),
@@ -271,9 +276,14 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(replace === true ? { replace } : {}),
     ...(maxDelete === undefined ? {} : { maxDelete }),
   }
+  // Windows would put a drive before the agent's path.
+  const found = process.platform === 'win32' && options.agentPath === true ? source : await sourceOf(source)
+  const tops = isAbsolute(found) && options.agentPath !== true ? [found] : []
+  // rsync reads `.` and `..` as it reads a final slash.
+  const hasSlash = isAbsolute(found) && /(?:^|\/)\.{0,2}$/.test(withSlashes(source))
   return {
-    // Windows would put a drive before the agent's path.
-    source: process.platform === 'win32' && options.agentPath === true ? source : await sourceOf(source),
+    source: found,
+    ...(hasSlash && { typedSource: `${withSlashes(found)}/` }),
     selector: options.to,
     ...(options.dest === undefined ? {} : { dest: options.dest }),
     ...(options.timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', options.timeout) }),
@@ -283,14 +293,15 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.differences && { differences: options.differences }),
     ...(options.name === undefined ? {} : { name: options.name }),
     ...(options.mkdir === true ? { createDirectories: true } : {}),
-    ...(options.here === true ? { here: true } : {}),
-    ...(options.requireAll === true ? { requireAll: true } : {}),
+    ...(options.here !== undefined && { here: options.here }),
+    ...(options.requireAll !== undefined && { requireAll: options.requireAll }),
     ...(options.requireInventory === true && { requireInventory: true }),
-    ...(options.rules === undefined || isHubSource(source)
+    ...(options.rules === undefined || options.gathered !== undefined || isHubSource(source)
       ? {}
-      : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules) }),
+      : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules, tops) }),
     ...(options.gathered && { exclude: options.gathered.rules, sources: options.gathered.sources }),
     ...(options.copyLinks === true ? { copyLinks: true } : {}),
+    ...(options.allow && { allow: options.allow }),
     ...(options.allowEmpty === true ? { allowEmpty: true } : {}),
     ...(await stepFields(options)),
     ...(options.asImage && { asImage: options.asImage }),
@@ -300,6 +311,10 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
     ...(options.dryRun === true ? { dryRun: true } : options.id === undefined ? {} : { id: options.id }),
     ...(Object.keys(placing).length === 0 ? {} : { placing }),
   }
+}
+
+function withSlashes(path: string): string {
+  return path.replaceAll(sep, '/')
 }
 
 async function stepFields(options: SendOptions): Promise<Partial<SendOrder>> {
@@ -335,7 +350,11 @@ async function stepFields(options: SendOptions): Promise<Partial<SendOrder>> {
     ...(hookOutput === true && { hookOutput }),
     ...(batch === undefined ? {} : { batch }),
     ...(maxFailed === undefined ? {} : { maxFailed }),
-    ...(standing === true ? { standing } : {}),
+    ...(standing !== undefined && { standing }),
+    ...(options.noShared && { noShared: options.noShared }),
+    ...(options.noBefore && { noBefore: true }),
+    ...(options.noThen && { noHook: true }),
+    ...(options.noCheck && { noCheck: true }),
     ...(skipAbsent === true && { skipAbsent }),
     ...(window !== undefined && { window }),
   }

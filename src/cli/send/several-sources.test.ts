@@ -19,6 +19,10 @@ const FILES = {
   'img/raw': '',
   'img/c.map': '',
   'img/css': '',
+  'site/.env': '',
+  'site/.htaccess': '',
+  'site/.well-known/security.txt': '',
+  'site/index.html': '',
 }
 
 /** Returns a function that gives the files that would be sent, and the notes. */
@@ -56,12 +60,21 @@ test('files that a source or its directory would leave out by itself are left ou
   assert.deepEqual(await sent(['dist/*'], { rules }), [note, 'a [1]?.js', 'a [1]x.js', 'css/b'])
 })
 
-test('sources that would overwrite each other or their neighbours are refused, and a missing slash gets a warning', async (t) => {
+test("a * that would leave out a web server's dot files is refused, unless each is named or excluded", async (t) => {
+  const sent = project(t)
+  await assert.rejects(sent(['site/*']), /leaves out \S*\.htaccess\b.*\.well-known/)
+  await assert.rejects(sent(['site/*', 'site/.htaccess']), /leaves out \S*\.well-known\.$/)
+  const rules = [{ flag: 'exclude', value: '.well-known/' }] as const
+  assert.deepEqual(await sent(['site/*', 'site/.htaccess'], { rules }), ['.htaccess', 'index.html'])
+  assert.deepEqual(await sent(['site/*'], { allow: ['source-incomplete'] }), ['index.html'])
+  assert.deepEqual(await sent(['site/*.html']), ['index.html'])
+})
+
+test('sources that would overwrite each other or their neighbours are refused', async (t) => {
   const sent = project(t)
   await assert.rejects(sent(['dist/css', 'img/css']), /would both be written to css/)
   await assert.rejects(sent(['dist/css', 'img'], { replace: true }), /--replace would remove all other entries/)
   await assert.rejects(sent(['dist/css', 'dist/*.html']), /no file or directory .*\*\.html/)
-  assert.match((await sent(['dist/css', 'img'], { dest: '/srv' }))[0]!, /end --dest with a slash/)
 })
 
 test("a single pattern without a match is passed on as it is, since it may be a path of the agent's machine", async () => {

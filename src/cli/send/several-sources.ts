@@ -4,6 +4,7 @@
  */
 import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
+import { allows } from '../../core/lib/hazards/hazard-table.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { EVERY_ENTRY, patternOf, Selection } from '../../outputs/selection.ts'
@@ -16,7 +17,14 @@ import type { SendOptions } from './send.ts'
 
 type Flags = Omit<SendOptions, 'to'> & { readonly ssh?: unknown }
 
-/** Calls `send` with one source. A pattern that the shell has left as it is counts as several. Errors: usage, path-not-found. */
+const WELL_KNOWN = '.well-known'
+/** The dot files that a web server reads. Others, such as `.git` and `.env`, are often the reason for writing `*`. */
+const SITE_FILES = ['.htaccess', '.htpasswd', '.user.ini', WELL_KNOWN]
+
+/**
+ * Calls `send` with one source. A pattern that the shell has left as it is counts as several.
+ * Errors: usage, path-not-found, source-incomplete.
+ */
 export async function asOneSource<Given extends Flags>(
   sources: readonly string[],
   flags: Given,
@@ -34,13 +42,12 @@ export async function asOneSource<Given extends Flags>(
     const isRemote = (await scpArgumentOf(missing)) !== undefined
     throw await failure('path-not-found', isRemote ? { path: missing, variant: 'remote' } : { path: await absolutePath(missing, 'send') })
   }
-  const rules = await rulesNaming(paths, flags)
+  const unmatched = allows(flags, 'source-incomplete') ? [] : await unmatchedSiteFiles(sources, paths)
+  const rules = await rulesNaming(paths, unmatched, flags)
   if (!flags.dest && flags.ssh === undefined && flags.release === true)
     throw await failure('usage', { reason: 'A release of several sources needs --dest, the directory that holds the releases.' })
   if (flags.replace === true)
     throw await failure('usage', { reason: 'With several sources, --replace would remove all other entries of --dest. Use --delete.' })
-  if (sources.length > 1 && flags.release !== true && flags.dest?.endsWith('/') === false)
-    note('end --dest with a slash, or a single source would take the place of that directory instead of going into it')
   // With a slash at its end, the destination would get a directory of that name.
   const dest = (flags.dest || '.').replace(/\/+$/, '') || '/.'
   const name = flags.name ?? basename(paths[0]!) + (paths.length > 1 ? ` and ${paths.length - 1} more` : '')
@@ -65,16 +72,30 @@ async function matchesOf(source: string): Promise<string[]> {
   return names.toSorted().map((name) => join(dirname(path), name))
 }
 
+/** The paths of `SITE_FILES` that a source `DIRECTORY/*` passes over, if no source has their names. */
+async function unmatchedSiteFiles(sources: readonly string[], paths: readonly string[]): Promise<string[]> {
+  const stars = await Promise.all(sources.filter((source) => basename(source) === '*').map((source) => absolutePath(source, 'send')))
+  const names = SITE_FILES.filter((name) => !paths.some((path) => basename(path) === name))
+  const candidates = stars.filter((star) => !paths.includes(star)).flatMap((star) => names.map((name) => join(dirname(star), name)))
+  const areThere = await Promise.all(candidates.map((path) => isThere(path)))
+  return candidates.filter((_path, index) => areThere[index])
+}
+
 /**
  * The rules that leave out all that would be left out of each source by itself, or of its directory. They end with those that name the
- * sources.
+ * sources. Each path of `unmatched` is refused unless a rule excludes it.
  */
-async function rulesNaming(paths: readonly string[], flags: Flags): Promise<string[]> {
-  const { MAX_RULES_CHARACTERS, rulesFor } = await import('../../agent/base/source-choice.ts')
+async function rulesNaming(paths: readonly string[], unmatched: readonly string[], flags: Flags): Promise<string[]> {
+  const { isAnchored, MAX_RULES_CHARACTERS, ruleBelow, rulesFor } = await import('../../agent/base/source-choice.ts')
   const { rethrow } = await import('../../agent/base/errno.ts')
-  const given = await rulesOf(flags.rules ?? [])
+  const given = await rulesOf(flags.rules ?? [], [...new Set([...paths, ...paths.map((path) => dirname(path))])])
   const parents = new Map<string, string[]>()
   for (const parent of new Set(paths.map((path) => dirname(path)))) parents.set(parent, await rulesFor(parent))
+  const isExcluded = (path: string, isDirectory: boolean): boolean =>
+    new Selection([...parents.get(dirname(path))!, ...given]).excludes(basename(path), isDirectory)
+  const missed = unmatched.filter((path) => !isExcluded(path, basename(path) === WELL_KNOWN))
+  if (missed.length > 0)
+    throw await failure('source-incomplete', { reasons: `The pattern * leaves out ${namesText(missed)}`, variant: 'dot' })
   const byName = new Map<string, string>()
   const [own, named, leftOut] = [[], [EVERY_ENTRY], []] as [string[], string[], string[]]
   for (const path of paths) {
@@ -82,14 +103,13 @@ async function rulesNaming(paths: readonly string[], flags: Flags): Promise<stri
     if (byName.has(name)) throw await failure('usage', { reason: `${byName.get(name)} and ${path} would both be written to ${name}.` })
     if (/^$|[\r\n]/.test(name)) throw await failure('usage', { reason: `${path} cannot be one of several sources. Send it by itself.` })
     byName.set(name, path)
-    const pattern = patternOf(name)
     const isDirectory = (await stat(nativePath(path)).catch(rethrow('read-path', path))).isDirectory()
-    if (new Selection([...outer, ...given]).excludes(name, isDirectory)) leftOut.push(name)
-    else named.push(`!${pattern}`)
+    if (isExcluded(path, isDirectory)) leftOut.push(name)
+    else named.push(`!${patternOf(name)}`)
     if (!isDirectory) continue
     // The ignore file of the only parent is read with that directory.
-    if (parents.size > 1) own.push(...outer.map((rule) => (isAnchored(rule) ? rule : below(pattern, rule))))
-    own.push(...(await rulesFor(path, given.filter(isAnchored))).map((rule) => below(pattern, rule)))
+    if (parents.size > 1) own.push(...outer.map((rule) => (isAnchored(rule) ? rule : ruleBelow(name, rule))))
+    own.push(...(await rulesFor(path, given.filter(isAnchored))).map((rule) => ruleBelow(name, rule)))
   }
   if (leftOut.length > 0) note(`these sources are excluded, and are not sent: ${namesText(leftOut)}`)
   const rules = [...own, ...given, ...named]
@@ -99,16 +119,6 @@ async function rulesNaming(paths: readonly string[], flags: Flags): Promise<stri
 
 function note(sentence: string): void {
   process.stderr.write(`polycast: ${printable(sentence)}\n`)
-}
-
-function isAnchored(rule: string): boolean {
-  return /\/./.test(rule)
-}
-
-/** Makes a rule of a directory's own ignore file apply from its parent. */
-function below(directory: string, rule: string): string {
-  const [, negation, pattern = ''] = /^(!?)(.*)$/s.exec(rule)!
-  return `${negation}${directory}/${isAnchored(pattern) ? pattern.replace(/^\//, '') : `**/${pattern}`}`
 }
 
 async function namesIn(directory: string): Promise<string[]> {

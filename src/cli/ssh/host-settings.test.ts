@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { SendingPace } from '../../ssh/shared/sending-pace.ts'
+import { Logins } from '../../ssh/operator/logins.ts'
 import { Context } from '../client/context.ts'
-import { fromHome, hostSettings, warnOfTilde } from './host-settings.ts'
+import { fromHome, hostSettings } from './host-settings.ts'
 
 async function namesOf(...ssh: string[]): Promise<string[]> {
   const context = await Context.overSsh({})
@@ -50,18 +51,25 @@ test('a tilde and a dot mean the home directory on the host', () => {
   assert.deepEqual(['~', '.', '~/app', '~app', '/srv/~'].map(fromHome), ['./', './', './app', '~app', '/srv/~'])
 })
 
-test("a line of /etc/hosts and another user's tilde keep their meaning, and get a warning", async (t) => {
+test('a line of /etc/hosts is refused', async (t) => {
   const folder = await mkdtemp(join(tmpdir(), 'polycast-hosts-'))
   const context = await Context.overSsh({})
   t.after(() => context.close())
   t.after(() => rm(folder, { recursive: true }))
-  const notes: string[] = []
-  t.mock.method(context, 'note', (text: string) => notes.push(text))
-  for (const line of ['10.0.0.1 web1', '10.0.0.1 10.0.0.2', 'web1 web2']) {
-    await writeFile(join(folder, 'hosts'), line)
-    assert.equal((await hostSettings(context, { ssh: [join(folder, 'hosts')] })).targets.length, 2)
+  const countOf = async (text: string): Promise<number> => {
+    await writeFile(join(folder, 'hosts'), text)
+    return (await hostSettings(context, { ssh: [join(folder, 'hosts')] })).targets.length
   }
-  for (const dest of ['~deploy/app', '~/app', '~', undefined]) warnOfTilde(context, dest)
-  assert.equal(notes.length, 2)
-  assert.match(notes.join(''), /10.0.0.1 and web1 in .* count as separate hosts[^]*~deploy is taken as a name/)
+  for (const text of ['10.0.0.1\nweb1', '10.0.0.1,web1', '10.0.0.1 10.0.0.2', 'web1 web2']) assert.equal(await countOf(text), 2)
+  await assert.rejects(countOf('10.0.0.1 web1'), /looks like a line of \/etc/)
+})
+
+test('a possible cause of a failed login is shown only once a login has failed', async (t) => {
+  const context = await Context.overSsh({})
+  t.after(() => context.close())
+  const note = t.mock.method(context, 'note', () => undefined)
+  const settings = await hostSettings(context, { ssh: ['web1 deploy\nweb2'], sshCommand: 'false' })
+  assert.equal(note.mock.callCount(), 0)
+  for (const target of settings.targets) await assert.rejects(new Logins(settings).open(target, t.signal))
+  assert.equal(note.mock.callCount(), 1)
 })

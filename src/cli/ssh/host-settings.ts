@@ -4,7 +4,6 @@ import type { HostSettings } from '../../ssh/operator/open-hosts.ts'
 import { givenProgram } from '../../ssh/operator/program/given-programs.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
 import type { Context } from '../client/context.ts'
-import { failure } from '../client/failure.ts'
 import { version } from '../package-version.ts'
 import { count, formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
 import { listedTargets } from './listed-hosts.ts'
@@ -17,11 +16,16 @@ const CONNECT_TIMEOUT_MS = 20_000
  * Builds the settings from the flags. A host fails if it is not ready when Ctrl-C is pressed or `--timeout` expires.
  * Errors: usage, path-not-found, path-not-readable.
  */
-export async function hostSettings(context: Context, flags: SshFlags & { timeout?: string; rate?: string }): Promise<HostSettings> {
+export async function hostSettings(
+  context: Context,
+  flags: SshFlags & { timeout?: string; rate?: string; verbose?: boolean },
+): Promise<HostSettings> {
   const { fail } = await import('../../agent/base/errors.ts')
   const { sshCommand = 'ssh' } = flags
-  if (sshCommand.trim() === '') throw await failure('usage', { reason: '--ssh-command is empty.' })
-  const targets = await listedTargets(context, flags)
+  const hints: string[] = []
+  const targets = await listedTargets(flags, (sentence) => hints.push(sentence))
+  const showHints = (): void => hints.splice(0).forEach((sentence) => context.note(`polycast: ${printable(sentence)}\n`))
+  if (flags.verbose === true) showHints()
   const timeoutMs = (await milliseconds('--timeout', flags.timeout)) || Infinity
   const over = new AbortController()
   onAbort(context.interrupted, () => over.abort(fail('cancelled', { reason: 'Ctrl-C' })))
@@ -36,6 +40,7 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
   return {
     targets,
     sshCommand,
+    onFailedLogin: showHints,
     ...(await passwordSettings(context, flags, over.signal)),
     // By default a login gets at most half of `--timeout`, so that a dead host does not use up the time of the others.
     connectTimeoutMs: (await milliseconds('--ssh-timeout', flags.sshTimeout)) || Math.min(CONNECT_TIMEOUT_MS, timeoutMs / 2),
@@ -68,11 +73,4 @@ export async function hostSettings(context: Context, flags: SshFlags & { timeout
 /** A host's path without a leading `~`. Relative paths begin in the home directory there. */
 export function fromHome(path: string): string {
   return path.replace(/^~(?:\/+|$)/, './').replace(/^\.$/, './')
-}
-
-/** scp takes `~deploy` for that user's home. Here it is a name like any other. */
-export function warnOfTilde(context: Context, dest: string = ''): void {
-  const [name] = /^~[^/]+/.exec(dest) ?? []
-  if (name !== undefined)
-    context.note(`polycast: ${printable(name)} is taken as a name in the login's home. For another user's home, give its full path.\n`)
 }

@@ -3,6 +3,7 @@ import { readdir, stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { dirname } from 'node:path'
+import { allows } from '../../core/lib/hazards/hazard-table.ts'
 import { STICKY } from '../../outputs/disk/permissions.ts'
 import { targetsOf, type ListedHost } from '../../ssh/shared/host-list.ts'
 import { readInputFile } from '../arguments/input-file.ts'
@@ -10,11 +11,15 @@ import { entriesInList, listText } from '../arguments/saved-list.ts'
 import { failure } from '../client/failure.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
 import type { InventorySource } from '../../ssh/operator/ansible-programs.ts'
+import { findIgnoredVariable } from './ignored-variables.ts'
+import type { SshFlags } from './program-ssh.ts'
 
 export interface Reading {
   readonly flag: '--ssh' | '--ssh-except'
   /** Whether the value has to be an inventory, since `--ssh-group` has no other to choose from. */
   readonly isInventory: boolean
+  readonly flags: SshFlags
+  /** Takes a possible cause of a failed login. */
   readonly note: (sentence: string) => void
 }
 
@@ -24,7 +29,6 @@ const FILE_NAME = /^-$|^@|^(?!.*ssh:\/\/).*\/|\.(?:txt|csv|list|lst|ini|cfg|conf
 const MPI_WORDS = /[ \t]+(?:slots|max[_-]slots|cpu|count)[ \t]*=[ \t]*\d+/gi
 /** A line of pssh's host files: a host, and then a user. */
 const PSSH_LINE = /^([^\s@=]+)(?<!\w:)\s+([a-z_][\w.-]*)$/i
-const VARIABLE_FOLDER = /^(?:group|host)_vars$/
 const INVENTORY_FILE = /^(?:hosts|inventory|group_vars|host_vars)$|\.(?:ini|ya?ml)$/
 
 /** The file that a value would name. */
@@ -32,9 +36,9 @@ export function pathIn(value: string): string {
   return value.replace(/^@/, '').replace(/^~(?=\/)/, homedir)
 }
 
-/** Errors: usage, path-not-found, path-not-readable. */
+/** Errors: usage, inventory-ignored, path-not-found, path-not-readable. */
 export async function readHosts(value: string, reading: Reading): Promise<ListedHost[] | Inventory> {
-  const { flag, isInventory, note } = reading
+  const { flag, isInventory, flags, note } = reading
   const path = pathIn(value)
   const found = await stat(path).catch(() => undefined)
   const isNamedFile = !value.includes('\n') && FILE_NAME.test(value)
@@ -60,7 +64,6 @@ export async function readHosts(value: string, reading: Reading): Promise<Listed
       throw await failure('usage', { reason: `${name} is a program. To run it as an inventory script, write ./${name}.${wayOut}` })
     return inventoryIn(source, '', `${name} is taken as an inventory script.`)
   }
-  const variables = isPipe || flag !== '--ssh' ? undefined : await nameIn(dirname(path), VARIABLE_FOLDER)
   const listed = await listIn(text, name, reading).catch(async (error: unknown) => {
     // Ansible would take the other words of an MPI file, such as port=2222, for variables without an effect.
     if (/\sslots\s*=/.test(text) && !/ansible_|^\s*\[/m.test(text)) throw error
@@ -73,10 +76,10 @@ export async function readHosts(value: string, reading: Reading): Promise<Listed
   })
   if (Array.isArray(listed) && listed.length === 0 && flag === '--ssh')
     throw await failure('usage', { reason: `The list ${name} has no hosts.` })
-  if (Array.isArray(listed) && variables !== undefined)
-    note(
-      `${name} is a plain list, so ansible_host and ansible_user in ${variables} do not apply. A first line [all] makes it an inventory.`,
-    )
+  if (Array.isArray(listed) && !isPipe && flag === '--ssh' && !allows(flags, 'inventory-ignored')) {
+    const variable = await findIgnoredVariable(dirname(path), listed, flags.sudo === true || flags.sudoUser !== undefined)
+    if (variable !== undefined) throw await failure('inventory-ignored', { where: name, variable })
+  }
   return listed
 }
 
@@ -85,13 +88,16 @@ async function listIn(text: string, file: string | undefined, { flag, note }: Re
   const lines = await entriesInList(Buffer.from(text.replaceAll(MPI_WORDS, '')), file ?? flag)
   const written = lines.flatMap(({ entries, where }) => entries.map((entry) => ({ entry, where: file === undefined ? flag : where })))
   const listed = written.map(({ entry, where }) => ({ entry: entry.replace(PSSH_LINE, '$2@$1'), where }))
-  if (file === undefined && listed.length === 0 && flag === '--ssh') throw await failure('usage', { reason: '--ssh has no hosts.' })
+  if (file === undefined && listed.length === 0) throw await failure('usage', { reason: `${flag} has no hosts.` })
   // Each entry of a file is parsed here, because one that is no host makes the file something else than a list.
   if (file !== undefined) for (const one of listed) targetsOf([one])
   const [first = '', ...rest] = lines[0]?.entries ?? []
   // A line of /etc/hosts names one machine twice.
-  if (file !== undefined && lines.length === 1 && isIP(first) !== 0 && rest.length > 0 && rest.every((entry) => isIP(entry) === 0))
-    note(`${first} and ${rest.join(', ')} in ${file} count as separate hosts.`)
+  const isOfEtcHosts = lines.length === 1 && !/[,;]/.test(text) && isIP(first) !== 0 && rest.every((entry) => isIP(entry) === 0)
+  if (file !== undefined && isOfEtcHosts && rest.length > 0)
+    throw await failure('usage', {
+      reason: `${lines[0]!.where} looks like a line of /etc/hosts. Write each machine once, on a line of its own.`,
+    })
   const withUser = written.find(({ entry }) => PSSH_LINE.test(entry))
   if (withUser !== undefined) note(`${withUser.where} has a second word, which is taken as the user, as in pssh.`)
   return listed

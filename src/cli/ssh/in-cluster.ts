@@ -7,7 +7,8 @@ import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { TemporaryCluster, type ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
 import { LateReceipts, type RelayedDelivery } from '../../ssh/operator/sending/late-receipts.ts'
-import { overSsh, type SshCommand } from '../../ssh/operator/sending/ssh-events.ts'
+import { overSsh, type LastEvent, type SshCommand } from '../../ssh/operator/sending/ssh-events.ts'
+import { isInPlace, withOverwritten } from '../../ssh/operator/sending/overlap.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
 import { viewOf } from '../deliveries/delivery-view.ts'
@@ -62,13 +63,14 @@ export async function showOverSsh(
   return code
 }
 
-/** Follows a delivery until it has ended, and so have the hooks that it has begun. */
+/** Follows a delivery until it has ended, and so have the hooks that it has begun. `otherHosts` counts the hosts outside the cluster. */
 export async function followToEnd(
   context: Context,
   cluster: TemporaryCluster,
   id: string,
   order: SendOrder | undefined,
   show: (event: DeliveryEvent) => void,
+  otherHosts = 0,
 ): Promise<{ code: number; ended: DeliveryInfo }> {
   const delivery: RelayedDelivery = {
     info: () => context.api.json('GET /v1/deliveries/{id}', { path: { id } }),
@@ -77,7 +79,9 @@ export async function followToEnd(
     settle: () => cluster.settle(),
     isLost: (host) => cluster.failures.has(host),
   }
-  const receipts = new LateReceipts(delivery, show)
+  const receipts = new LateReceipts(delivery, show, (last) =>
+    order === undefined || last.delivery.members.length + otherHosts < 2 ? last : withOverlap(context, cluster, order, last),
+  )
   const hear = (event: DeliveryEvent): void => receipts.hear(event)
   await follow(context, id, order, hear, () => undefined)
   const last = await receipts.end()
@@ -89,19 +93,36 @@ export async function followToEnd(
  * Errors: usage, path-not-found, path-not-readable.
  */
 export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'tree' | 'releaseDest'>> {
-  const { source, dest: given = '', name = basename(source) } = order
-  const [{ rethrow }, { destOf }, { stepsOf }] = await Promise.all([
+  const { source, name = basename(source) } = order
+  const [{ rethrow }, { destOf }, { orderedDest }, { stepsOf }] = await Promise.all([
     import('../../agent/base/errno.ts'),
     import('../../agent/deliveries/orders/destinations/archived-release.ts'),
+    import('../../agent/deliveries/orders/destinations/release-dest.ts'),
     import('../../agent/deliveries/orders/rolling/steps.ts'),
   ])
   stepsOf(order)
   const found = isAbsolute(source) ? await stat(nativePath(source)).catch(rethrow('read-path', source)) : undefined
-  const dest = destOf({ dest: given, name })
-  const isDeleting = order.placing?.delete === true || order.placing?.replace === true
+  const dest = destOf({ dest: orderedDest(order), name })
   return {
     releaseDest: order.release === true ? dest : undefined,
     file: found?.isFile() === true && order.dryRun !== true && order.asImage === undefined ? { dest, bytes: found.size } : undefined,
-    tree: found?.isDirectory() === true && order.release !== true && order.asImage === undefined ? { dest, isDeleting } : undefined,
+    tree: found?.isDirectory() === true && order.release !== true && order.asImage === undefined ? { dest } : undefined,
   }
+}
+
+/** Fails the hosts of a plain delivery that another deploy has overwritten meanwhile. A release has had its turn on all hosts. */
+async function withOverlap(context: Context, cluster: TemporaryCluster, order: SendOrder, last: LastEvent): Promise<LastEvent> {
+  const receipts = last.delivery.members.flatMap(({ receipt }) => receipt ?? [])
+  if (last.event !== 'done' || order.release === true || order.dryRun === true || order.asImage) return last
+  const suspects = await cluster.findOverwritten(receipts, order.hook !== undefined)
+  if (suspects.length === 0) return last
+  const { id: _id, batch: _batch, maxFailed: _maxFailed, ...same } = order
+  const body = { ...same, dryRun: true, selector: suspects.map((name) => `name=${name}`).join() }
+  // If the dry run fails, the suspicion stands.
+  const dry = await context.api.json('POST /v1/deliveries', { query: { reply: 'end' }, body }).catch(() => undefined)
+  const intact = dry?.members.flatMap(({ name, receipt }) => (receipt !== undefined && isInPlace(receipt) ? name : [])) ?? []
+  return withOverwritten(
+    last,
+    suspects.filter((name) => !intact.includes(name)),
+  )
 }

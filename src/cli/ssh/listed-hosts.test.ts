@@ -30,7 +30,7 @@ async function saved(t: TestContext, content: string | Buffer): Promise<string> 
 }
 
 async function loginsOf(flags: SshFlags, notes: string[] = []): Promise<string[]> {
-  const targets = await listedTargets({ note: (text) => notes.push(text) }, flags)
+  const targets = await listedTargets(flags, (text) => notes.push(text))
   return targets.map(({ name, user, host, port, sshArguments = [] }) => [name, user, host, port, ...sshArguments].filter(Boolean).join(' '))
 }
 
@@ -78,21 +78,21 @@ test('a password in an entry is not repeated in the error', async () => {
   for (const scheme of ['', 'ssh://']) await assert.rejects(loginsOf({ ssh: [`${scheme}me:secret@web1`] }), /me:…@web1", which/)
 })
 
-test('a typed exception that matches no host is refused, and one in a file gets a warning', async (t) => {
+test('an exception that matches no host is refused, typed or in a file', async (t) => {
   const ssh = ['web[1-3],gw:2201,gw:2202']
   assert.deepEqual(await loginsOf({ ssh, sshExcept: ['WEB[1-2]', 'gw:2201'] }), ['web3 web3', 'gw_2202 gw 2202'])
   await assert.rejects(loginsOf({ ssh, sshExcept: ['wbe1'] }), /names wbe1, which is not among the hosts/)
-  const notes: string[] = []
-  assert.deepEqual(await loginsOf({ ssh, sshExcept: [await saved(t, 'db9\ngw\nweb[2-3]'), await saved(t, '')] }, notes), ['web1 web1'])
-  assert.match(notes.join(), /leave out nothing: db9\.$/m)
+  await assert.rejects(loginsOf({ ssh, sshExcept: [','] }), /--ssh-except has no hosts/)
+  const sshExcept = [await saved(t, 'db9\ngw\nweb[2-3]'), await saved(t, '')]
+  await assert.rejects(loginsOf({ ssh, sshExcept }), /Line 1 of .* names db9, which is not among the hosts/)
+  assert.deepEqual(await loginsOf({ ssh, sshExcept, allow: ['exception-unmatched'] }), ['web1 web1'])
 })
 
 test('a target as scp takes it gives the destination, and ports and addresses do not', async () => {
   const split = async (value: string): Promise<unknown[]> =>
     withScpDest<SshFlags & { dest?: string }>({ ssh: [value] }).then(({ ssh, dest }) => [ssh![0], dest])
   for (const hosts of ['web1', 'deploy@web[1:3]', 'web1:22,web2:2222', '[fd00::7]', 'ssh://web1', 'web1:22 # eu: a/b\nweb2'])
-    for (const dest of ['/srv/a:b', '/srv/a#b', '~/app', 'app/', ''])
-      assert.deepEqual(await split(`${hosts}:${dest}`), [hosts, dest || './'])
+    for (const dest of ['/srv/a:b', '/srv/a#b', '~/app', 'app/']) assert.deepEqual(await split(`${hosts}:${dest}`), [hosts, dest])
   for (const value of ['web1:22', 'fd00::', 'fd00::7', 'ssh://web1', 'web1:22,ssh://web2', 'ssh://web1:22/srv', './hosts'])
     assert.deepEqual(await split(value), [value, undefined])
   await assert.rejects(withScpDest({ ssh: ['web1:/srv/'], dest: '/opt/' }), /names \/opt\/ and \/srv\//)
@@ -120,7 +120,7 @@ test("a file's name may have a colon, and a file that has the name of a host get
   }
 })
 
-test("a plain list beside Ansible's variables, and a host with the name of an inventory's directory, stay so with a warning", async (t) => {
+test('a plain list is refused only beside variables that change its logins, and a host may have the name of their directory', async (t) => {
   const cwd = process.cwd()
   t.after(() => process.chdir(cwd))
   process.chdir(dirname(await saved(t, '')))
@@ -128,8 +128,20 @@ test("a plain list beside Ansible's variables, and a host with the name of an in
   await writeFile('prod/hosts', 'web1')
   const notes: string[] = []
   assert.deepEqual(await loginsOf({ ssh: ['prod/hosts', 'prod'] }, notes), ['web1 web1', 'prod prod'])
-  assert.match(notes.join(), /prod\/hosts is a plain list, so ansible_host and ansible_user in host_vars do not apply/)
   assert.match(notes.join(), /prod is taken as a host\. .* write prod\/\./)
+  const ssh = ['prod/hosts']
+  await mkdir('prod/group_vars/all', { recursive: true })
+  await writeFile('prod/host_vars/db1.yml', 'ansible_host: 10.0.0.9\n')
+  await writeFile('prod/host_vars/web1.yml', '# ansible_user: old\nansible_port: 22\nowner: "{{ ansible_user }}"\n')
+  assert.deepEqual(await loginsOf({ ssh }), ['web1 web1'])
+  await writeFile('prod/group_vars/all/main.yml', 'ansible_become: true\n')
+  await assert.rejects(loginsOf({ ssh }), /ansible_become in prod\/group_vars/)
+  assert.deepEqual(await loginsOf({ ssh, sudo: true }), ['web1 web1'])
+  for (const text of ['ansible_host: 22.0.0.1', '{"ansible_port": 2222}', 'ansible_ssh_user: ann']) {
+    await writeFile('prod/host_vars/web1.yml', text)
+    await assert.rejects(loginsOf({ ssh, sudo: true }), /plain list, so ansible_\w+ in prod\/host_vars\/web1.yml/)
+  }
+  assert.deepEqual(await loginsOf({ ssh, allow: ['inventory-ignored'] }), ['web1 web1'])
 })
 
 test('patterns choose and leave out hosts, and a term that matches nothing is refused', async (t) => {
@@ -188,10 +200,16 @@ test('one address behind two jump hosts is two machines, and other settings get 
   })
   const ssh = [await saved(t, JSON.stringify({ all: { vars }, east: site('a'), west: site('b') }))]
   const notes: string[] = []
-  assert.deepEqual(await loginsOf({ ssh }, notes), ['a 10.0.0.1 -o ProxyJump=a-gate', 'b 10.0.0.1 -o ProxyJump=b-gate'])
-  assert.match(notes.splice(0).join(), /StrictHostKeyChecking in ansible_ssh_common_args has no[^]*ansible_password[^]*ansible_become/)
+  await assert.rejects(loginsOf({ ssh }), /host a of .* has ansible_become/)
+  assert.deepEqual(await loginsOf({ ssh, allow: ['inventory-ignored'] }, notes), [
+    'a 10.0.0.1 -o ProxyJump=a-gate',
+    'b 10.0.0.1 -o ProxyJump=b-gate',
+  ])
+  assert.match(notes.splice(0).join(), /StrictHostKeyChecking in ansible_ssh_common_args has no[^]*ansible_password/)
   await loginsOf({ ssh, sudo: true, askPassword: true }, notes)
   assert.equal(notes.length, 1)
+  const asRoot = { web: { hosts: ['a'], vars: { ansible_user: 'root', ansible_become: true } } }
+  assert.deepEqual(await loginsOf({ ssh: [await saved(t, JSON.stringify(asRoot))] }), ['a root a'])
 })
 
 test('the error for a file that is no list does not repeat the values of its variables', async (t) => {
@@ -208,13 +226,14 @@ test('a last argument names the machines and the destination as it does for scp,
   }
   for (const [argument, hosts, dest] of [
     ['web1:/srv/', 'web1', '/srv/'],
-    ['deploy@web1,web2:', 'deploy@web1,web2', './'],
+    ['deploy@web1,web2:~/', 'deploy@web1,web2', '~/'],
     ['web1:app.tar', 'web1', './app.tar'],
     ['web1:2222:/srv/', 'web1:2222', '/srv/'],
     ['[fd00::1]:/srv/', '[fd00::1]', '/srv/'],
     ['web[01-04]:dir/a:b', 'web[01-04]', 'dir/a:b'],
   ] as const)
     assert.deepEqual(await meaningOf(argument), { ssh: [hosts], dest }, argument)
+  await assert.rejects(meaningOf('web1:'), /The path behind web1: is empty/)
   for (const source of ['app.tar', './a:b', 'https://example.com/a', 's3://bucket/a', 'name:app', 'web1:2222'])
     assert.equal(await meaningOf(source), undefined, source)
 })

@@ -1,13 +1,11 @@
 /** Turns `--ssh`, `--ssh-group` and `--ssh-except` into the hosts of a command. */
 import { stat } from 'node:fs/promises'
 import { isIP } from 'node:net'
+import { allows } from '../../core/lib/hazards/hazard-table.ts'
 import { hostsMatching, type HostNames } from '../../ssh/operator/host-patterns.ts'
 import { targetsOf, type ListedHost, type SshTarget } from '../../ssh/shared/host-list.ts'
 import { entriesOf, withoutComments } from '../arguments/saved-list.ts'
-import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
-import { printable } from '../terminal/formatting.ts'
-import { namesText } from '../terminal/outcome-view.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
 import { pathIn, readHosts, type Reading } from './host-source.ts'
 import type { SshFlags } from './program-ssh.ts'
@@ -21,12 +19,13 @@ const URL_WITH_PORT = /ssh:\/\/[^,/]*:\d+\//
 /** A wildcard or an operator of Ansible's patterns, or a single colon that no port follows. */
 const PATTERN = /[*?~!&]|^[\w.-]+:(?!\d+$)[\w.-]+(?::[\w.-]+)*$/
 
-/** Errors: usage, path-not-found, path-not-readable. */
-export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFlags): Promise<SshTarget[]> {
+/** `note` gets the possible causes of a failed login. Errors: usage, exception-unmatched, inventory-ignored, path-…. */
+export async function listedTargets(flags: SshFlags, note: Reading['note']): Promise<SshTarget[]> {
   const { ssh = [], sshGroup = [], sshExcept = [] } = flags
-  const note = (sentence: string): void => context.note(`polycast: ${printable(sentence)}\n`)
   const isInventory = sshGroup.length > 0 && ssh.length === 1
-  const lists = await Promise.all(ssh.map((value) => listedIn(value, { flag: '--ssh', isInventory, note })))
+  const lists = await Promise.all(ssh.map((value) => listedIn(value, { flag: '--ssh', isInventory, flags, note })))
+  const empty = ssh.find((_, index) => !Array.isArray(lists[index]) && lists[index]!.hosts.length === 0)
+  if (empty !== undefined) throw await failure('usage', { reason: `The inventory ${empty} has no hosts.` })
   const inventories = lists.flatMap((list) => (Array.isArray(list) ? [] : list))
   const names = namesOf(inventories, [])
   const chosen = chosenBy(sshGroup, names)
@@ -37,11 +36,12 @@ export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFl
   const wantedOf = (one: Inventory): string[] => (chosen ?? one.hosts).filter((name) => one.has(name) && !leftOut.has(name))
   const listed = await Promise.all(lists.map(async (list) => (Array.isArray(list) ? list : list.loginsOf(wantedOf(list), flags, note))))
   const targets = targetsOf(listed.flat())
-  // A slip in an exception would deliver to the very host that was to be spared. A file may name the hosts of other lists too.
+  // A slip in an exception would deliver to the very host that was to be spared.
   const idle = exceptions.filter((exception) => !names.has(exception.host) && !targets.some((one) => isMeant(exception, one)))
   const typed = idle.find(({ where }) => where === '--ssh-except')
   if (typed !== undefined) throw await failure('usage', { reason: notAmongHosts(typed.host) })
-  if (idle.length > 0) note(`These exceptions are not among the hosts, and leave out nothing: ${namesText(idle.map(({ host }) => host))}.`)
+  if (idle.length > 0 && !allows(flags, 'exception-unmatched'))
+    throw await failure('exception-unmatched', { where: idle[0]!.where, host: idle[0]!.host })
   const kept = targets.filter((one) => !exceptions.some((exception) => isMeant(exception, one)))
   if (kept.length === 0) throw await failure('usage', { reason: 'No host is left of --ssh.' })
   return kept
@@ -50,7 +50,12 @@ export async function listedTargets(context: Pick<Context, 'note'>, flags: SshFl
 /** Takes the destination out of `--ssh HOSTS:PATH`. Errors: usage. */
 export async function withScpDest<Flags extends SshFlags & { readonly dest?: string }>(flags: Flags): Promise<Flags> {
   const parts = await Promise.all((flags.ssh ?? []).map(async (value) => (await scpTargetOf(value)) ?? { hosts: value, dest: undefined }))
-  const [dest, other] = new Set([flags.dest, ...parts.map((part) => part.dest)].filter((one) => one !== undefined))
+  const bare = parts.find(({ dest }) => dest === '' && flags.dest === undefined)
+  if (bare !== undefined) {
+    const advice = `For the home directory, write ${bare.hosts}:~/`
+    throw await failure('usage', { reason: `The path behind ${bare.hosts}: is empty, perhaps because a variable is not set. ${advice}` })
+  }
+  const [dest, other] = new Set([flags.dest, ...parts.map((part) => part.dest)].filter((one) => one !== undefined && one !== ''))
   if (other !== undefined)
     throw await failure('usage', { reason: `A command has one destination, and this one names ${dest} and ${other}.` })
   return { ...flags, ssh: parts.map(({ hosts }) => hosts), ...(dest !== undefined && { dest }) }
@@ -70,7 +75,7 @@ export async function scpArgumentOf(argument: string): Promise<string | undefine
 async function scpTargetOf(value: string): Promise<{ hosts: string; dest: string } | undefined> {
   const end = SCP_TARGET.exec(withoutComments(value))?.[1]?.length
   if (end === undefined || URL_WITH_PORT.test(value) || (await stat(pathIn(value)).catch(() => undefined)) !== undefined) return undefined
-  return { hosts: value.slice(0, end), dest: value.slice(end + 1) || './' }
+  return { hosts: value.slice(0, end), dest: value.slice(end + 1) }
 }
 
 async function listedIn(value: string, reading: Reading): Promise<ListedHost[] | Inventory> {
@@ -98,8 +103,8 @@ function chosenBy(values: readonly string[], names: HostNames): string[] | undef
 }
 
 async function exceptionsIn(value: string, names: HostNames, flags: SshFlags, note: Reading['note']): Promise<Exception[]> {
-  const list = await listedIn(value, { flag: '--ssh-except', isInventory: false, note })
-  const listed = Array.isArray(list) ? list : await list.loginsOf(list.hosts, flags, note)
+  const list = await listedIn(value, { flag: '--ssh-except', isInventory: false, flags, note })
+  const listed = Array.isArray(list) ? list : await list.loginsOf(list.hosts, { ...flags, allow: ['inventory-ignored'] }, () => undefined)
   const isPattern = ({ entry }: ListedHost): boolean => names.has(entry) || (PATTERN.test(entry) && isIP(entry) === 0)
   const patterns = listed.filter(isPattern).map(({ entry }) => entry)
   const matched = patterns.length === 0 ? [] : [...hostsMatching(patterns, names, notAmongHosts)]

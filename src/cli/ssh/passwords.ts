@@ -27,7 +27,6 @@ export async function passwordSettings(
   signal: AbortSignal,
 ): Promise<Pick<LoginSettings, 'login' | 'sudo'>> {
   const user = sudoUser ?? (sudo === true ? 'root' : undefined)
-  if (user?.trim() === '') throw await failure('usage', { reason: '--sudo-user is empty.' })
   if (user === undefined && sudoPasswordFile !== undefined) throw await failure('usage', { reason: '--sudo-password-file needs --sudo.' })
   const ask = async (question: string): Promise<string | undefined> => {
     const { askSecret } = await import('../terminal/question.ts')

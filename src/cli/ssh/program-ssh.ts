@@ -1,8 +1,11 @@
 /** The flags of the commands that work over ssh. */
 import { InvalidArgumentError, Option, type Command } from 'commander'
+import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import { collect } from '../arguments/shared-flags.ts'
 
 export interface SshFlags {
+  readonly allow?: readonly Hazard[]
   readonly ssh?: readonly string[]
   readonly sshGroup?: readonly string[]
   readonly sshExcept?: readonly string[]
@@ -22,6 +25,9 @@ export interface SshFlags {
 }
 
 const GROUP = 'Over ssh:'
+
+/** The hazards of every command that reads a list of hosts. */
+export const LIST_HAZARDS: readonly Hazard[] = ['exception-unmatched', 'inventory-ignored']
 
 export const SSH_WAYS = ['auto', 'direct', 'relay'] as const
 
@@ -56,6 +62,7 @@ export function addSshFlags(command: Command, ...further: Option[]): Command {
     ...further,
   ]
   for (const option of [hosts.argParser(collect), ...dependent]) command.addOption(option.helpGroup(GROUP))
+  if (!command.options.some(({ long }) => long === '--allow')) command.addOption(allowFlag(LIST_HAZARDS))
   return command.hook('preAction', async () => {
     const { refuseByWay } = await import('../send/flag-rules.ts')
     await refuseByWay(command.name(), command.opts())

@@ -4,7 +4,7 @@ import { waitingAt } from '../../ssh/operator/cluster/release-turn.ts'
 import type { TemporaryCluster } from '../../ssh/operator/cluster/temporary-cluster.ts'
 import type { Context } from '../client/context.ts'
 import { asFailure, explain, failure, hasCode } from '../client/failure.ts'
-import { showReleases } from '../deliveries/release-commands.ts'
+import { showReleases, SOME_DIFFER } from '../deliveries/release-commands.ts'
 import { orderUndo, type UndoOptions } from '../deliveries/steering-commands.ts'
 import type { SendOptions } from '../send/send.ts'
 import { namesText } from '../terminal/outcome-view.ts'
@@ -25,6 +25,10 @@ export async function undoOverSsh(
     options,
     { hooks, undoSteps, keepsHookTimeouts: options.hookTimeout === undefined, mayForwardAgent: true },
     async (context, dest, cluster, timeoutMs) => {
+      // The undo would take back the last release that the logs have, and so skip the one before the running one.
+      const { unlisted, logs } = cluster
+      if (options.dest === undefined && options.toRelease === undefined && 2 * unlisted.length > logs.length)
+        throw await failure('release-not-found', { what: `${unlisted[0]!.id}, which is in use at ${dest}`, variant: 'ssh' })
       const { id } = await orderUndo(context, options.dest === undefined ? dest : what, {
         ...options,
         to: 'all',
@@ -39,10 +43,10 @@ export async function releasesOverSsh(given: string | undefined, options: Flags)
   if (given === undefined)
     throw await failure('usage', { reason: '--ssh needs the destination, as in: polycast releases /srv/app --ssh hosts.txt' })
   return atDestination(given, options, { hooks: {} }, async (context, dest, { failures }) => {
-    await showReleases(context, dest)
-    if (failures.size > 0)
-      context.note(`polycast: ${namesText([...failures.keys()])} could not be asked, so this list may be incomplete.\n`)
-    return 0
+    const code = await showReleases(context, dest)
+    if (failures.size === 0) return code
+    context.note(`polycast: ${namesText([...failures.keys()])} could not be asked, so this list may be incomplete.\n`)
+    return SOME_DIFFER
   })
 }
 

@@ -53,7 +53,6 @@ export async function hooksOf(
   for (const [field, flag] of Object.entries(HOOK_FLAGS)) {
     const command = flags[flag]
     if (command === undefined) continue
-    if (command.trim() === '') throw await failure('usage', { reason: `The command of --${flag} is empty.` })
     names[field] = `${flag}-${hash('sha256', command).slice(0, 8)}`
     hooks[names[field]] = command
   }

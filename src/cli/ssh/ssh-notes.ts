@@ -8,7 +8,7 @@ import { namesText } from '../terminal/outcome-view.ts'
 import { hasSshAdvice } from './ssh-advice.ts'
 
 /** The errors whose usual advice also applies over ssh. */
-const ADVISED = /^(?:ssh-.*|host-unfit|dest-missing-directory|dest-exists-as-directory)$/
+const ADVISED = /^(?:ssh-.*|host-unfit|deploy-overlapped|dest-missing-directory|dest-exists-as-directory)$/
 
 /** Returns the advice for each kind of failure, and a note on how much an open port between the relayed hosts would save. */
 export function closingNotes({ members }: DeliveryInfo, sites: ReadonlyMap<string, SitePlace>): string {

@@ -1,24 +1,20 @@
 /** `send` and `image send` with `--ssh`. */
 import { stat } from 'node:fs/promises'
-import { isAbsolute } from 'node:path'
+import { basename, isAbsolute } from 'node:path'
 import { onAbort } from '../../agent/base/waiting.ts'
-import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { waitingAt } from '../../ssh/operator/cluster/release-turn.ts'
 import { Logins } from '../../ssh/operator/logins.ts'
 import type { SendingSettings } from '../../ssh/operator/sending/host-sending.ts'
-import type { SshWay } from '../../ssh/operator/sending/ssh-events.ts'
 import { keepKeys } from '../arguments/source-flags.ts'
 import type { Context } from '../client/context.ts'
 import { failure, INTERRUPTED } from '../client/failure.ts'
 import { viewOf } from '../deliveries/delivery-view.ts'
 import { flagsOnDirectWay } from '../send/flag-rules.ts'
 import { sendOrderOf, type SendOptions } from '../send/send.ts'
-import { confirmLosses, refuseEmptyRelease, warnOfIdleFlags } from '../send/source-checks.ts'
-import { namesText } from '../terminal/outcome-view.ts'
-import { fromHome, warnOfTilde } from './host-settings.ts'
+import { fromHome } from './host-settings.ts'
 import type { Job } from './in-cluster.ts'
 import { SSH_WAYS, type SshFlags } from './program-ssh.ts'
 import { commandSettings, hooksOf, showsHookOutput, withOwnContext, type CommandSettings } from './ssh-context.ts'
@@ -39,20 +35,20 @@ export async function sendOverSsh(from: string | ((context: Context) => Promise<
     const dest = options.dest && (options.gathered ? fromHome(options.dest).replace(/^\.\/$/, '.') : fromHome(options.dest))
     const hookOutput = showsHookOutput(options) && Object.keys(hooks).length > 0
     const given = { ...(await sendOrderOf(source, { ...options, to: 'all', hookOutput, ...(dest && { dest }) }, context.api)), ...names }
+    // `HOST:` names no destination, so a release goes under its own name, as it does without --dest.
+    if (given.release === true && given.dest === './') delete given.dest
     const job = { hooks, mayForwardAgent: Object.keys(hooks).length > 0 }
-    warnOfTilde(context, options.dest)
-    await warnOfIdleFlags(context, given, options)
     // If the path is missing, the cluster's checks report that.
     const found = isAbsolute(given.source) ? await stat(nativePath(given.source)).catch(() => undefined) : undefined
     if (given.check !== undefined && found?.isDirectory() === true)
       throw await failure('usage', { reason: (await import('../../agent/deliveries/orders/rolling/steps.ts')).CHECKS_A_FILE })
-    const [relaying] = flagsOnDirectWay('relays', given.source, options)
+    const [relaying] = flagsOnDirectWay('relays', options)
     if (found !== undefined && relaying === undefined && given.asImage === undefined && way !== 'relay')
       return sendPath(context, given, job, { ...(await commandSettings(context, options)), way, isTree: found.isDirectory() }, options)
     const cause =
       relaying === undefined ? ', because only an agent reads such a source' : ` for ${relaying.flag}, because ${relaying.reason}`
-    if (options.sshWay === 'direct' && (found !== undefined || !isAbsolute(given.source)))
-      context.note(`polycast: --ssh-way direct has no effect: this delivery takes the relayed way${cause}.\n`)
+    if (options.verbose === true && way === 'direct' && (found !== undefined || !isAbsolute(given.source)))
+      context.note(`polycast: This delivery takes the relayed way${cause}.\n`)
     return sendInOneCluster(context, given, job, options)
   })
 }
@@ -69,14 +65,15 @@ async function sendInOneCluster(context: Context, given: SendOrder, hooked: Hook
   const { inCluster, placesOf, showOverSsh } = await import('./in-cluster.ts')
   // A host that is down counts against --max-failed, so a rollout has to know of it before its first batch.
   const job = { ...hooked, ...(await placesOf(given)), mayBeginEarly: (given.batch ?? given.maxFailed ?? given.once) === undefined }
-  await refuseEmptyRelease(given)
   const settings = await commandSettings(context, options)
   const turn = job.releaseDest !== undefined && given.dryRun !== true && { onWait: waitingAt(job.releaseDest, settings) }
   return inCluster(context, { ...settings, ...turn }, job, async (cluster, timeoutMs) => {
     if (cluster.history.some(({ id }) => id === given.id))
       throw await failure('usage', { reason: `Nothing was sent: the hosts already know a release ${given.id}. Use another --id.` })
     await keepKeys(given, options, context)
-    const order = await withId(await confirmLosses(context, given, given))
+    const { withEarlierSteps } = await import('../../ssh/operator/cluster/earlier-steps.ts')
+    const place = { dest: job.releaseDest ?? '', name: given.name ?? basename(given.source) }
+    const order = await withId(given.release === true ? withEarlierSteps(given, place, cluster) : given)
     return showOverSsh(context, cluster, order.id, { ...order, timeoutMs, requireAll: true }, order.timeoutMs)
   })
 }
@@ -94,30 +91,24 @@ async function sendPath(
     name === undefined ? undefined : { name, command: job.hooks[name]!, timeoutMs: settings.hookTimeoutMs },
   )
   let sites: ReadonlyMap<string, SitePlace> = new Map()
-  const send = async (wish: SendOrder, show: (event: DeliveryEvent) => void, more: Partial<SendingSettings> = {}) => {
-    const order = await withId(wish)
-    const relay: SendingSettings['relay'] = async (targets, hear) => {
-      const { followToEnd, inCluster, placesOf } = await import('./in-cluster.ts')
-      await inCluster(context, { ...settings, targets, logins }, { ...job, ...(await placesOf(order)) }, async (cluster, timeoutMs) => {
-        const { code } = await followToEnd(context, cluster, order.id, { ...order, timeoutMs, requireAll: true }, hear)
-        if (cluster.sites.size > sites.size) sites = cluster.sites
-        return code
-      })
-    }
-    const { sendToHosts } = await import('../../ssh/operator/sending/host-sending.ts')
-    return sendToHosts(order, { ...settings, logins, hook, check, relay, show, ...more })
-  }
   logins.begin(settings.targets, settings.signal)
   if (hook !== undefined) onAbort(context.interrupted, () => context.note(HOOKS_GO_ON))
   try {
     // The first logins start in this turn, before the code that delivers is loaded.
     await new Promise(setImmediate)
-    const order = await confirmLosses(context, given, given, async (dry) => {
-      const { delivery } = await send(dry, () => undefined, { way: 'auto' })
-      return delivery.members.flatMap(({ receipt }) => receipt ?? [])
-    })
-    const last = await send(order, viewOf(context), { prefersAgent: await whyAgentIsPreferred(order, options) })
-    if (order.dryRun !== true) warnOfDirectWay(context, last.delivery, order.source, options)
+    const order = await withId(given)
+    const relay: SendingSettings['relay'] = async (targets, hear) => {
+      const { followToEnd, inCluster, placesOf } = await import('./in-cluster.ts')
+      await inCluster(context, { ...settings, targets, logins }, { ...job, ...(await placesOf(order)) }, async (cluster, timeoutMs) => {
+        const others = settings.targets.length - targets.length
+        const { code } = await followToEnd(context, cluster, order.id, { ...order, timeoutMs, requireAll: true }, hear, others)
+        if (cluster.sites.size > sites.size) sites = cluster.sites
+        return code
+      })
+    }
+    const wishes = { show: viewOf(context), isVerbose: options.verbose === true, prefersAgent: await whyAgentIsPreferred(given, options) }
+    const { sendToHosts } = await import('../../ssh/operator/sending/host-sending.ts')
+    const last = await sendToHosts(order, { ...settings, logins, hook, check, relay, ...wishes })
     if (!context.isJson) context.note(closingNotes(context.advised(last.delivery), sites))
     return context.interrupted.aborted ? INTERRUPTED : last.event === 'done' ? 0 : (last.error.exitCode ?? 1)
   } finally {
@@ -127,26 +118,12 @@ async function sendPath(
 }
 
 async function whyAgentIsPreferred(order: SendOrder, options: Options): Promise<string | undefined> {
-  const [preferring] = flagsOnDirectWay('prefers', order.source, options)
+  const [preferring] = flagsOnDirectWay('prefers', options)
   // A dry run sends no files, so it brings no program for the sake of their transfer.
   if (preferring === undefined || order.dryRun === true) return undefined
   // The direct way also takes orders that an agent would refuse, such as one with a very low rate.
   const { sendOrder } = await import('../../agent/deliveries/orders/order-requests.ts')
   return sendOrder.safeParse(order).success ? preferring.reason : undefined
-}
-
-/** Names the flags that the direct way has not carried out in full. One of the relayed way is named only if no host has taken that. */
-function warnOfDirectWay(context: Context, { members }: DeliveryInfo, source: string, options: Options): void {
-  const servedBy = (way: SshWay): string[] =>
-    members.flatMap(({ name, receipt }) => (receipt?.status === 'done' && 'sshWay' in receipt && receipt.sshWay === way ? name : []))
-  const direct = servedBy('direct')
-  if (direct.length === 0) return
-  const warn = (kind: 'prefers' | 'idle', effect: string): void => {
-    for (const { flag, reason } of flagsOnDirectWay(kind, source, options))
-      context.note(`polycast: ${flag} had ${effect} on ${namesText(direct)}, because on the direct way ${reason}.\n`)
-  }
-  warn('prefers', 'less effect')
-  if (servedBy('relay').length === 0) warn('idle', 'no effect')
 }
 
 async function withId(order: SendOrder): Promise<SendOrder & { id: string }> {

@@ -18,33 +18,21 @@ const TEXTS: Readonly<Record<Exclude<Result, 'answered' | 'received'>, string>> 
   dead: 'dead',
   stopped: 'stopped',
   unknown: 'no such member',
-  silent: 'received it, no details (a Serf agent, or an older version)',
+  silent: 'received it, and reported no result',
   done: 'done, without output',
 }
 
-/** The result of a query as text. It went well if at least one member succeeded, and all others are silent. */
-export function answersOf(members: readonly MemberOutcome[]): { text: string; isWell: boolean } {
+/** The result of a query as text. */
+export function answersOf(members: readonly MemberOutcome[]): string {
   const good = members.filter(({ outcome }) => outcome === 'answered' || outcome === 'done')
-  const isWell = good.length > 0 && members.every((member) => member.outcome === 'silent' || good.includes(member))
-  return { text: `${outcomeLines(members)}${good.length} of ${count(members.length, 'member')} answered\n`, isWell }
+  return `${outcomeLines(members)}${good.length} of ${count(members.length, 'member')} answered\n`
 }
 
-/** The options for showing an event's report. */
-export interface EventView {
-  readonly name: string
-  /** The event was for selected members, so each is expected to have a handler. */
-  readonly isAimed: boolean
-  /** Handlers had a timeout, so those that still run have missed it. */
-  readonly isTimed: boolean
-}
-
-/** The report of an event as text, and whether all have got it and no handler failed. */
-export function receiptsOf(members: readonly MemberOutcome[], { name, isAimed, isTimed }: EventView): { text: string; isWell: boolean } {
-  const missing = members.filter(({ outcome }) => NOT_HERE.has(outcome))
-  const isWell = missing.length === 0 && !members.some(({ outcome }) => outcome === 'failed' || (isTimed && outcome === 'running'))
-  const shown = members.filter(({ outcome }) => outcome !== 'done' && (isAimed || outcome !== 'no-handler'))
-  const got = members.length - missing.length
-  return { text: `${outcomeLines(shown)}${got} of ${count(members.length, 'member')} got the event ${printable(name)}\n`, isWell }
+/** The report of an event as text. Members without a handler are named only if each is expected to have one. */
+export function receiptsOf(members: readonly MemberOutcome[], name: string, needsHandler: boolean): string {
+  const shown = members.filter(({ outcome }) => outcome !== 'done' && (needsHandler || outcome !== 'no-handler'))
+  const got = members.filter(({ outcome }) => !NOT_HERE.has(outcome)).length
+  return `${outcomeLines(shown)}${got} of ${count(members.length, 'member')} got the event ${printable(name)}\n`
 }
 
 const NOT_HERE: ReadonlySet<Result> = new Set(['lost', 'no-answer', 'unable', 'dead', 'unknown', 'stopped'])

@@ -1,12 +1,12 @@
 /** The flags and help of `polycast up`, `status`, `down` and `restart`. */
 import { Option, type Command } from 'commander'
+import { allowFlag } from '../arguments/allow-flag.ts'
 import {
   apiCommand,
   collect,
   dataFlags,
   differencesFlag,
   examples,
-  oneSelector,
   ownFiles,
   priorityFlag,
   SELECTOR_HELP,
@@ -91,16 +91,17 @@ function addUpgrade(program: Command): void {
     .addHelpText(
       'before',
       examples(
-        'polycast upgrade polycast-0.6.0-linux-x64 --to all',
-        'polycast upgrade polycast-0.6.0-linux-* --to role=till --window 02:00-05:00 --detach',
+        'polycast upgrade polycast-0.7.0-linux-x64 --to all',
+        'polycast upgrade polycast-0.7.0-linux-* --to role=till --window 02:00-05:00 --detach',
       ),
     )
     .optionsGroup('The rollout:')
-    .requiredOption('--to <selector>', `the members: all, ${SELECTOR_HELP}`, oneSelector)
+    .requiredOption('--to <selector>', `the members: all, ${SELECTOR_HELP}`)
     .option('--batch <sizes>', 'members restart in batches of these sizes; seeds come last, one at a time', '1,10%,100%')
     .option('--max-failed <count>', 'pause when the new agent has failed on more members than this: 2, 5%; 0 by default')
     .option('--window <hours>', WINDOW_HELP)
     .option('--trial <time>', 'a new agent must reach a seed in this time and keep it for as long; 30s, or 2m with agents before 0.6.0')
+    .addOption(allowFlag(['selector-unmatched']))
     .option('--downgrade', 'also replace agents with a higher version')
     .optionsGroup('The delivery:')
     .option('--rate <rate>', "limit each machine's upload for this delivery: 20mbit, 5MB/s")
@@ -111,7 +112,7 @@ function addUpgrade(program: Command): void {
       'after',
       '\nGive one executable for each processor. Members that are off, or join later, are upgraded when they come.' +
         '\nIt needs a seed or an admin token, and on each member: polycast up --allow-upgrades' +
-        '\nExit code: 0 all run the new version, 3 some do not, or it has paused. Ctrl-C cancels the upgrade.',
+        '\nExit code: 0 all that are on run the new version, 3 some do not, or it has paused. Ctrl-C cancels the upgrade.',
     )
     .action(withAgent(async () => (await import('./upgrade-command.ts')).upgrade, 'handle'))
 }

@@ -105,7 +105,7 @@ function* memberProblems(
     )
   if (suspect.length > 0) yield problem('members-suspect', `${subject(suspect)} not answering.`, 'polycast doctor says why.', false)
   if (stopped.length > 0) {
-    const advice = 'Deliveries skip a stopped member, unless they have --require-all. Retire one for good with polycast forget NAME.'
+    const advice = 'A delivery for a stopped member fails, unless it stands. Retire one for good with polycast forget NAME.'
     yield problem('members-stopped', `${subject(stopped)} stopped, and still expected.`, advice, false)
   }
   if (alive.length + suspect.length + dead.length + stopped.length > 1 || info.isRetired === true || info.outbound) return

@@ -5,19 +5,18 @@ import { DEFAULT_API } from '../client/api-client.ts'
 import { Context } from '../client/context.ts'
 import { explain, INTERRUPTED } from '../client/failure.ts'
 import { readInput } from '../arguments/payload-input.ts'
-import { warnOfRepeatedKeys } from '../arguments/tag-pairs.ts'
+import { refuseRepeatedKeys } from '../arguments/tag-pairs.ts'
 import { count, formatTime, printable } from '../terminal/formatting.ts'
 import { askLine } from '../terminal/question.ts'
 
 /** Runs `up`. */
 export async function up({ json = false, ...flags }: UpWish & { readonly json?: boolean }): Promise<number> {
+  await refuseRepeatedKeys('--tag', flags.tag?.flatMap((word) => word.split(',')) ?? [])
   // Standard input keeps the token out of the list of processes.
   const wish = flags.token === '-' ? { ...flags, token: (await readInput()).toString('utf8').trim() } : flags
   const context = await Context.open({ api: DEFAULT_API, json })
   const declined = new AbortController()
   const signal = AbortSignal.any([context.interrupted, declined.signal])
-  const pairs = wish.tag?.flatMap((word) => word.split(',')) ?? []
-  warnOfRepeatedKeys('--tag', pairs, (text) => context.note(text))
   try {
     const { bringUp } = await import('../../agent/operations/setup/bring-up.ts')
     const hasTerminal = process.stdin.isTTY && process.stderr.isTTY && !json && flags.token !== '-'

@@ -116,7 +116,9 @@ test('entries keep their times of change where they have one, and cost nothing w
   assert.deepEqual(decodeTree(encodeTree(timed)), timed)
   assert.deepEqual(decodeTree(encodeTree([plain[0]!, timed[1]!])), [plain[0], timed[1]])
   for (const entry of valid(decodeTree(encodeTree(plain)))) assert.equal('modifiedAtUs' in entry, false)
-  for (const modifiedAtUs of [-1, 0.5, 2 ** 53]) assert.match(treeProblem([{ ...file('a'), modifiedAtUs }])!, /invalid time/)
+  const early = plain.map((entry) => ({ ...entry, modifiedAtUs: -141_019_380_000_000 }))
+  assert.deepEqual(decodeTree(encodeTree(early)), early)
+  for (const modifiedAtUs of [-(2 ** 53), 0.5, 2 ** 53]) assert.match(treeProblem([{ ...file('a'), modifiedAtUs }])!, /invalid time/)
 })
 
 test('a directory may be empty, and so may a tree', () => {
@@ -201,7 +203,7 @@ test('an invalid entry is refused', () => {
   assert.match(treeProblem([file('\udcc3\udca9')])!, /not Unicode/)
   assert.match(treeProblem([symlink('a', '\udcc3\udca9')])!, /without a proper target/)
   const unknownKind = forged([file('a')])
-  for (const kind of [3, 7, 8, 255]) {
+  for (const kind of [3, 7, 11, 12, 255]) {
     unknownKind[5] = kind
     assertRefused(decodeTree(unknownKind), 'disconnect', /malformed/)
   }

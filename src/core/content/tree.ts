@@ -3,9 +3,10 @@
  * (docs/specs/01-manifest.md §6). Walking and writing directories is done outside core.
  *
  *   tree  = "PCT" 1, count varint, count × entry
- *   entry = kind u8 (0 file, 1 directory, 2 symbolic link; 4 more with a time), path lengthBytes, mode varint (≤ 0o777),
+ *   entry = kind u8 (0 file, 1 directory, 2 symbolic link; 4 more with a time, 8 with one before 1970),
+ *           path lengthBytes, mode varint (≤ 0o777),
  *           file: bytes varint | symbolic link: target lengthBytes,
- *           with a time: modifiedAtUs varint
+ *           with a time: modifiedAtUs varint, without its sign
  *
  * Paths and targets are bytes, as on Linux; lib/path-bytes.ts says how a string represents them. Entries are in depth-first order, with
  * names sorted by their bytes. Each entry follows its parent directory, which must be listed. So a stack of open directories is enough to
@@ -55,6 +56,8 @@ export const MAX_NAME_BYTES = 255
 const KINDS: readonly TreeEntry['kind'][] = ['file', 'directory', 'symlink']
 /** Added to the kind of an entry that has a time. */
 const HAS_TIME = 4
+/** Added instead if that time is before 1970. */
+const HAS_EARLY_TIME = 8
 const MAX_ENTRY_BYTES = 2 * MAX_PATH_BYTES + 32
 const PART_BYTES = 1024 * 1024
 /** The prefix and the count. */
@@ -165,12 +168,12 @@ export class TreeWriter {
     const problem = fieldProblem(entry)
     if (problem !== undefined) return void (this.problem = `${quote(entry.path)} ${problem}`)
     const writer = this.#writer
-    writer.u8(KINDS.indexOf(entry.kind) + (entry.modifiedAtUs === undefined ? 0 : HAS_TIME))
+    writer.u8(KINDS.indexOf(entry.kind) + (entry.modifiedAtUs === undefined ? 0 : entry.modifiedAtUs < 0 ? HAS_EARLY_TIME : HAS_TIME))
     writePath(writer, entry.path)
     writer.varint(entry.mode)
     if (entry.kind === 'file') writer.varint(entry.bytes)
     if (entry.kind === 'symlink') writePath(writer, entry.target ?? '')
-    if (entry.modifiedAtUs !== undefined) writer.varint(entry.modifiedAtUs)
+    if (entry.modifiedAtUs !== undefined) writer.varint(Math.abs(entry.modifiedAtUs))
     if (++this.count > MAX_TREE_ENTRIES) this.problem = 'there are more entries than the limit'
     if (this.#partsBytes + writer.length > MAX_TREE_BYTES - MAX_HEAD_BYTES)
       this.problem = `the list of its paths has more than ${MAX_TREE_BYTES} bytes`
@@ -286,15 +289,22 @@ interface Fields {
 function readFields(reader: Reader): Fields {
   const code = reader.u8()
   const kind = KINDS[code % HAS_TIME]
-  if (kind === undefined || code >= 2 * HAS_TIME) reader.fail()
+  if (kind === undefined || code >= HAS_EARLY_TIME + HAS_TIME) reader.fail()
   return {
     kind: kind ?? 'file',
     path: reader.lengthBytes(MAX_PATH_BYTES),
     mode: reader.varint(),
     bytes: kind === 'file' ? reader.varint() : 0,
     target: kind === 'symlink' ? reader.lengthBytes(MAX_PATH_BYTES) : undefined,
-    modifiedAtUs: code >= HAS_TIME ? reader.varint() : undefined,
+    modifiedAtUs: code >= HAS_EARLY_TIME ? readEarlyTime(reader) : code >= HAS_TIME ? reader.varint() : undefined,
   }
+}
+
+/** Zero is refused, so that a tree has only one encoding. */
+function readEarlyTime(reader: Reader): number {
+  const beforeUs = reader.varint()
+  if (beforeUs === 0) reader.fail()
+  return -beforeUs
 }
 
 function readEntry(reader: Reader): TreeEntry {
@@ -375,7 +385,7 @@ function fieldProblem({ kind, path, mode, bytes, target, modifiedAtUs = 0 }: Tre
   if (isTooLong(path)) return `has a path of more than ${MAX_PATH_BYTES} bytes`
   if (!Number.isSafeInteger(mode) || mode < 0) return BAD_MODE
   if (!Number.isSafeInteger(bytes) || bytes < 0 || (kind !== 'file' && bytes !== 0)) return 'has an invalid length'
-  if (!Number.isSafeInteger(modifiedAtUs) || modifiedAtUs < 0) return 'has an invalid time'
+  if (!Number.isSafeInteger(modifiedAtUs)) return 'has an invalid time'
   if (kind !== 'symlink') return target === undefined ? undefined : 'has a target but is no symbolic link'
   if (target === undefined || !isPath(target)) return BAD_TARGET
   return isTooLong(target) ? `has a target of more than ${MAX_PATH_BYTES} bytes` : undefined

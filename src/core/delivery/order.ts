@@ -29,10 +29,16 @@ export interface Order {
   /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
   isRanked?: true
   rollout?: Rollout
-  /** The order also includes stopped members, and waits for every absent member. */
+  /** The order waits for every absent member, even one that is long gone, and excuses none. */
   requiresAll?: true
+  /** Members that are off are left out, and are no failure. */
+  skipsOff?: true
+  /** The machines that were left out because they were off, at most `MAX_OFF`. A standing order owes them the content. */
+  stopped?: string[]
   /** Set if the order also serves members that come later. `through` means that all initial members have a receipt. */
   standing?: 'beginning' | 'through'
+  /** The order has inherited its standing, so its timeout applies only until it is through. */
+  outlastsTimeout?: true
   /** The release had worked on the initial members of a standing order. */
   hasStoodWell?: true
   /** Each member's receipt by name, or null while the member has none. */
@@ -41,6 +47,9 @@ export interface Order {
   /** Members that were not told of the end, and so may still carry the order out. */
   untold?: string[]
 }
+
+/** The most machines that an order lists as off. Further ones are treated alike, but are not named. */
+export const MAX_OFF = 1000
 
 export interface OrderEnd {
   at: number
@@ -75,7 +84,7 @@ export type OrderChange = { id: string } & (
   | { t: 'order-again'; member: string }
   | ({ t: 'order-ended'; untold?: string[] } & OrderEnd)
   | { t: 'order-told'; member: string }
-  | { t: 'order-member-gone'; member: string }
+  | { t: 'order-member-gone'; member: string; isOff?: true }
   | { t: 'order-rollout'; rollout: Rollout }
   | { t: 'order-through'; hasStoodWell?: true }
 )
@@ -90,6 +99,7 @@ export function applyChange(order: Order, change: OrderChange): void {
       return
     case 'order-member':
       order.members[change.member] ??= null
+      if (order.stopped?.includes(change.member) === true) order.stopped = order.stopped.filter((name) => name !== change.member)
       return
     case 'order-receipt':
       order.members[change.receipt.member] = change.receipt
@@ -109,6 +119,7 @@ export function applyChange(order: Order, change: OrderChange): void {
     }
     case 'order-member-gone':
       Reflect.deleteProperty(order.members, change.member)
+      if (change.isOff === true) order.stopped = [...(order.stopped ?? []), change.member].slice(0, MAX_OFF)
       return
     case 'order-rollout':
       order.rollout = change.rollout
@@ -125,6 +136,11 @@ export function applyChange(order: Order, change: OrderChange): void {
  */
 export function givenAtOf({ givenAt, createdAt }: Pick<Order, 'givenAt' | 'createdAt'>): number {
   return givenAt ?? createdAt
+}
+
+/** Whether an order's timeout can still end it. */
+export function hasTimeout({ timeoutMs, standing, outlastsTimeout }: Pick<Order, 'timeoutMs' | 'standing' | 'outlastsTimeout'>): boolean {
+  return timeoutMs > 0 && !(outlastsTimeout === true && standing === 'through')
 }
 
 /** The rank of an order, if it is from an `OrderClock`. */

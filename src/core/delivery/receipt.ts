@@ -32,6 +32,15 @@ export function isAbsent({ status }: Pick<MemberReceipt, 'status'>): boolean {
   return status === 'left' || status === 'unreachable'
 }
 
+/** The reasons in the receipt of a member that is dead, or that is not listed. */
+export const OFF_REASONS = { dead: 'it is dead', unknown: 'no member has that name' } as const
+
+/** Whether a receipt says that the member was off. An absent member may also be alive, with a port that does not answer. */
+export function wasOff({ status, error }: Pick<MemberReceipt, 'status' | 'error'>): boolean {
+  const reason = error?.params['reason']
+  return status === 'left' || (status === 'unreachable' && (reason === OFF_REASONS.dead || reason === OFF_REASONS.unknown))
+}
+
 /** Whether a member has failed for a reason that says nothing about the content, so that a rollout goes on. */
 export function isDeclined({ error }: Pick<MemberReceipt, 'error'>): boolean {
   return error?.code === 'upgrade-refused' || error?.code === 'delivery-superseded'

@@ -49,10 +49,12 @@ test('the two heaviest nodes that are up are chosen, however members come and go
 
 test('a copy is announced when the word of its publisher is lost, and dropped when its topic was removed', () => {
   const lost = { isPublisherUp: false, isStateKnown: false, isStated: false, wasStated: true, isWithdrawn: false }
-  const fate = (facts: Partial<CopyFacts>): string => fateOfCopy({ ...lost, unstatedMs: 60_000, orphanedMs: 0, ...facts })
+  const fate = (facts: Partial<CopyFacts>): string =>
+    fateOfCopy({ ...lost, unstatedMs: 60_000, orphanedMs: 0, mayGo: () => true, ...facts })
   assert.equal(fate({}), 'announce')
   assert.equal(fate({ isStateKnown: true, wasStated: false }), 'announce')
   for (const facts of [{ isStated: true }, { unstatedMs: 0 }]) assert.equal(fate(facts), 'keep')
+  assert.equal(fate({ orphanedMs: 1e12, mayGo: () => false }), 'announce')
   assert.equal(fate({ isPublisherUp: true }), 'verify')
   for (const facts of [{ isWithdrawn: true }, { isStateKnown: true }, { orphanedMs: 1e9 }]) assert.equal(fate(facts), 'drop')
 })

@@ -89,18 +89,20 @@ export interface CopyFacts {
   readonly isStateKnown: boolean
   readonly isStated: boolean
   readonly wasStated: boolean
-  /** Whether this node has seen the chain go from the list since it last got a copy. */
+  /** Whether this node has seen the chain go from the list while its publisher was up, since it last got a copy. */
   readonly isWithdrawn: boolean
   /** For how long this node has not found the chain in the publisher's state, in this process and in all. */
   readonly unstatedMs: number
   readonly orphanedMs: number
+  /** Whether all its values are cleared or have expired, or its place in this node's list is needed. It is asked only of an old copy. */
+  readonly mayGo: () => boolean
 }
 
 /** Gossip gets this time to bring the publisher's state, before a holder announces a chain or gives it up. */
 const ANNOUNCE_MS = 3000
 export const SETTLE_MS = 10_000
-/** A copy whose publisher nobody knows is given up after this time. */
-const MAX_ORPHANED_MS = 7 * 86_400_000
+/** A copy whose publisher nobody knows stays for at least this time. */
+const MIN_ORPHANED_MS = 7 * 86_400_000
 
 /**
  * Decides on a copy. `announce`: the holder lists the chain for its publisher, whose own word is lost. `verify`: it asks the publisher
@@ -110,5 +112,5 @@ export function fateOfCopy(facts: CopyFacts): 'keep' | 'announce' | 'verify' | '
   if (facts.isStated || facts.unstatedMs < ANNOUNCE_MS) return 'keep'
   if (facts.isPublisherUp) return 'verify'
   if (facts.isWithdrawn || (facts.wasStated && facts.isStateKnown)) return facts.unstatedMs < SETTLE_MS ? 'keep' : 'drop'
-  return facts.orphanedMs > MAX_ORPHANED_MS ? 'drop' : 'announce'
+  return facts.orphanedMs > MIN_ORPHANED_MS && facts.mayGo() ? 'drop' : 'announce'
 }

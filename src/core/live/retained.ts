@@ -19,9 +19,13 @@ export interface Stamped {
   readonly isNew: boolean
 }
 
-/** The time by which a message is ranked, from its publisher's wall clock, its age, and this node's wall clock. */
-export function stampOf(at: number, ageMs: number, now: number): number {
-  return Math.abs(now - ageMs - at) <= MAX_SKEW_MS ? at : now - ageMs
+/**
+ * The time by which a message is ranked, from its publisher's wall clock, its age, and this node's wall clock. The message may be up to
+ * `slackMs` older than `ageMs`, because the answer that told its age was on the way for some time.
+ */
+export function stampOf(at: number, ageMs: number, now: number, slackMs: number = 0): number {
+  const latest = now - ageMs
+  return at <= latest + MAX_SKEW_MS && at >= latest - slackMs - MAX_SKEW_MS ? at : latest - slackMs / 2
 }
 
 /**

@@ -37,6 +37,13 @@ test('the last messages are the newest over all publishers, also where a clock i
   assert.deepEqual([stampOf(5000, 1000, 6100), stampOf(9e9, 1000, 6100)], [5000, 5100])
 })
 
+test('a slow answer does not make a right clock look wrong', () => {
+  assert.deepEqual(
+    [stampOf(5000, 1000, 10_000, 4000), stampOf(5, 1000, 10_000, 4000), stampOf(9e9, 1000, 10_000, 4000)],
+    [5000, 7000, 7000],
+  )
+})
+
 test('a position over 2,000 topics stays short, and stands for the whole one after a restart', () => {
   const random = new Random(1)
   const saved = new Map<string, string>()

@@ -10,10 +10,9 @@ export const FIRST_TRACK_PID = 32
 /** A player asks for `END_PACKET` with this header, and the agent promises it with the same one (docs/specs/16-chains.md §8). */
 export const END_PACKET_HEADER = 'polycast-end-packet'
 /** A null packet which says that the stream has ended. Behind a proxy, an answer that was cut off may end like a whole one. */
-export const END_PACKET: Uint8Array = Uint8Array.from(
-  { length: PACKET_BYTES },
-  (_, at) => [SYNC_BYTE, 0x1f, 0xff, 0x10, 0x45, 0x4e, 0x44][at] ?? 0xff,
-)
+export const END_PACKET: Uint8Array = nullPacket(0x45, 0x4e, 0x44)
+/** A null packet which says that the player has missed a part of the stream. A player that asks for `END_PACKET` gets these too. */
+export const GAP_PACKET: Uint8Array = nullPacket(0x47, 0x41, 0x50)
 
 const STUFFING_PID = 0x1fff
 const PROGRAM_MAP = 2
@@ -101,6 +100,12 @@ export function afterGap(packets: Uint8Array): Uint8Array {
     copy[at + 5]! |= DISCONTINUITY
   }
   return copy
+}
+
+function nullPacket(...word: number[]): Uint8Array {
+  const packet = new Uint8Array(PACKET_BYTES).fill(0xff)
+  packet.set([SYNC_BYTE, 0x1f, 0xff, 0x10, ...word])
+  return packet
 }
 
 function hasFlags(bytes: Uint8Array, at: number): boolean {

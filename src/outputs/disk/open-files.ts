@@ -3,7 +3,7 @@
  * those of that user's own. On other systems none are found.
  */
 import * as fs from 'node:fs'
-import { basename } from 'node:path'
+import { basename, join } from 'node:path'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 
 /** The kernel gives the first namespace of processes this fixed number. A container has another one. */
@@ -11,11 +11,14 @@ const HOST_NAMESPACE = 'pid:[4026531836]'
 
 /** The status of each file that has one of these last names, and is open for writing. The caller tells them apart by their inodes. */
 export function openForWriting(names: ReadonlySet<string>): fs.Stats[] {
-  const processes = names.size === 0 ? [] : (unlessGone(() => fs.readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name))
-  return processes.flatMap((pid) => {
-    const descriptors = unlessGone(() => fs.readdirSync(`/proc/${pid}/fd`)) ?? []
-    return descriptors.flatMap((descriptor) => unlessGone(() => writtenBy(`/proc/${pid}/fd/${descriptor}`, names)) ?? [])
-  })
+  // Only the last name is compared, because a container sees the file under another path.
+  return names.size === 0 ? [] : writtenWhere((path) => names.has(basename(path)))
+}
+
+/** Whether one of these paths, or a file below one of them, is open for writing. */
+export function hasWriterBelow(paths: readonly string[]): boolean {
+  const roots = paths.flatMap((path) => unlessGone(() => join(fs.realpathSync.native(path), '/')) ?? [])
+  return writtenWhere((path) => roots.some((root) => `${path}/`.startsWith(root))).length > 0
 }
 
 /** Whether `openForWriting` sees all programs of this machine. */
@@ -24,10 +27,18 @@ export function seesAllPrograms(): boolean {
   return process.geteuid?.() === 0 && hostNamespace === HOST_NAMESPACE
 }
 
-/** The status of the file that a descriptor writes to, if the file has one of these names. */
-function writtenBy(link: string, names: ReadonlySet<string>): fs.Stats | undefined {
-  // Only the last name is compared, because a container sees the file under another path. Other files are not touched: their disk may hang.
-  if (!names.has(basename(pathFromBytes(fs.readlinkSync(link, 'buffer'))))) return undefined
+function writtenWhere(isMeant: (path: string) => boolean): fs.Stats[] {
+  const processes = (unlessGone(() => fs.readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name))
+  return processes.flatMap((pid) => {
+    const descriptors = unlessGone(() => fs.readdirSync(`/proc/${pid}/fd`)) ?? []
+    return descriptors.flatMap((descriptor) => unlessGone(() => writtenBy(`/proc/${pid}/fd/${descriptor}`, isMeant)) ?? [])
+  })
+}
+
+/** The status of the file that a descriptor writes to, if that file is meant. */
+function writtenBy(link: string, isMeant: (path: string) => boolean): fs.Stats | undefined {
+  // Other files are not touched, because their disk may hang.
+  if (!isMeant(pathFromBytes(fs.readlinkSync(link, 'buffer')))) return undefined
   // The permission bits of the link tell how the file was opened.
   return (fs.lstatSync(link).mode & fs.constants.S_IWUSR) === 0 ? undefined : fs.statSync(link)
 }

@@ -15,6 +15,7 @@ const { W_OK, X_OK, O_DIRECTORY, O_WRONLY } = fs.constants
 const O_TMPFILE = 0o20000000 | O_DIRECTORY
 export const STICKY = 0o1000
 /** Bits of capabilities(7). */
+const CAP_CHOWN = 0
 const CAP_DAC_OVERRIDE = 1
 const CAP_FOWNER = 3
 const CAP_SETFCAP = 31
@@ -50,6 +51,10 @@ export async function mayGiveAway(directory: Directory, uid: number | undefined,
     )
   // File servers and some other file systems do not support O_TMPFILE. The answer is then yes.
   return closing(pooled.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600), mayChown).catch(() => true)
+}
+
+export function mayChangeOwners(): boolean {
+  return hasCapability(CAP_CHOWN)
 }
 
 export function maySetCapabilities(): boolean {

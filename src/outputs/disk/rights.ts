@@ -177,12 +177,17 @@ export function* setOwnerOfLink(path: NativePath, { uid, gid, isOwnerOrdered }: 
 
 /** Sets the mtime of an open file, in microseconds since 1970. Only the file's owner may do this. */
 export function* setTime(fd: number, modifiedAtUs: number): Series {
-  yield* isDone(fsCall('futimes', fd, Date.now() / 1000, modifiedAtUs / 1e6), false)
+  yield* isDone(fsCall('futimes', fd, Date.now() / 1000, timeArgument(modifiedAtUs)), false)
 }
 
 /** The same for a directory or a symbolic link, by its path. */
 export function* setTimeAt(path: NativePath, modifiedAtUs: number): Series {
-  yield* isDone(fsCall('lutimes', path, Date.now() / 1000, modifiedAtUs / 1e6), false)
+  yield* isDone(fsCall('lutimes', path, Date.now() / 1000, timeArgument(modifiedAtUs)), false)
+}
+
+/** Node takes a negative number for the present time. */
+function timeArgument(timeUs: number): number | Date {
+  return timeUs < 0 ? new Date(timeUs / 1000) : timeUs / 1e6
 }
 
 /** Tries a change that some users or file systems cannot make, and returns whether it worked. With `isOrdered`, a failure is an error. */

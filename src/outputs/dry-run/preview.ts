@@ -12,12 +12,14 @@ import { isTurnDue } from '../parallel.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { withInner } from '../phases/inner-steps.ts'
 import { checkRoom } from '../phases/needed-room.ts'
-import { checkFeasible, checkRemovalLimit, makePlan, warningOfRemovals, type Plan } from '../phases/plan.ts'
+import { checkFeasible, checkRemovalLimit, makePlan, type Plan } from '../phases/plan.ts'
 import { PreviewLists } from '../phases/step-counts.ts'
 import type { OutputRequest, Preview } from '../placing.ts'
+import { foreseeRescue } from '../rescue/rescue.ts'
 import type { Fingerprints } from './fingerprints.ts'
 import { PresentBytes } from './present-bytes.ts'
-import { warningsOfMounts } from '../phases/plan-warnings.ts'
+import { factsOf } from '../hazards/job-facts.ts'
+import { checkHazards } from '../hazards/plan-hazards.ts'
 
 export interface PreviewRequest extends OutputRequest {
   /** The name under which a single file is listed, if not that of the destination. */
@@ -53,17 +55,17 @@ export function previewOutput(
 async function foresee(job: Job, source: PresentBytes, request: PreviewRequest): ReturnType<typeof previewOutput> {
   const plan = await makePlan(job)
   await doubtDamaged(job, plan, request)
-  const ofRemovals = request.isComparison === true ? undefined : warningOfRemovals(job, plan)
-  const warning = [ofRemovals, ...(await warningsOfMounts(job))].filter(Boolean).join(' ')
-  const preview = { ...(await previewOf(job, source, plan, request)), ...(warning !== '' && { warning }) }
+  const preview = await previewOf(job, source, plan, request)
   try {
     checkRemovalLimit(job, plan)
+    await checkHazards(await factsOf(job, plan))
     if (request.isComparison === true) return await checkOwner(job, job.parent).then(() => ({ preview }))
     await checkFeasible(job, plan)
     const made = plan.steps.find(({ action }) => action === 'make')
     if (made !== undefined) await job.directories.in(made.home, (home) => checkOwner(job, home))
     await checkRoom(job, plan.steps)
-    return { preview }
+    const rescued = await foreseeRescue(job, plan)
+    return { preview: { ...preview, ...(rescued && { rescued }) } }
   } catch (error) {
     if (!(error instanceof OutputFailure)) throw error
     return { preview, refusal: error }
@@ -101,6 +103,6 @@ async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Pl
     if (entry.kind !== 'directory' && action !== 'keep')
       lackingBytes += found?.kind === 'file' ? await source.lacking(offset, entry.bytes) : entry.bytes
   }
-  for (const path of request.isComparison === true ? [] : [...removals.stuck, ...removals.stranded]) left.add(path)
+  for (const path of request.isComparison === true ? [] : removals.stranded) left.add(path)
   return { ...sorted.lists, removed: removals.files, lackingBytes, ...(left.count > 0 && { left: left.list() }) }
 }

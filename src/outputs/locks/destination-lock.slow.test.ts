@@ -99,7 +99,10 @@ function makeMembers(context: TestContext) {
   }))
   const deliver = (source: () => SampleSource, placing: Placing = {}) =>
     Promise.all(
-      members.map(async ({ writer, host }) => (await writeOutput(source(), site, { overwrite: true, placing, writer }, host)).files),
+      members.map(
+        async ({ writer, host }) =>
+          (await writeOutput(source(), site, { overwrite: true, placing, writer, rescueRoots: [`${site}.rescued`] }, host)).files,
+      ),
     )
   return { site, members, deliver }
 }
@@ -182,6 +185,14 @@ test('a member that resumes without having held the lock spares a newer file on 
   assert.equal(fs.readFileSync(site, 'utf8'), 'newer')
   await resume(Date.now() + 60_000)
   assert.equal(fs.readFileSync(site, 'utf8'), 'v2', 'a file from before the order is replaced')
+
+  fs.rmSync(site)
+  fs.mkdirSync(site)
+  fs.writeFileSync(join(site, 'a'), 'newer')
+  const replace = (resumedFrom: number) =>
+    writeOutput(treeOf({ a: 'v2' }), site, { overwrite: true, placing: { replace: true }, writer, resumedFrom }, host)
+  await assert.rejects(replace(since), (error) => /while this one was away/.test(JSON.stringify(error)))
+  assert.equal((await replace(Date.now() + 60_000)).files.written, 1)
 })
 
 test('a replaced directory is removed even if a waiting member creates its lock in it meanwhile', async (context) => {
@@ -251,6 +262,11 @@ test("--delete removes a dead writer's stage, and does not count its files as re
   const { writer, host } = members[0]!
   fs.mkdirSync(join(site, '.polycast-0123abcd'), { recursive: true, mode: 0o700 })
   for (const path of ['old', '.polycast-0123abcd/staged']) fs.writeFileSync(join(site, path), '')
-  const { files } = await writeOutput(treeOf({ a: 'v1' }), site, { overwrite: true, placing: { delete: true }, writer }, host)
+  const { files } = await writeOutput(
+    treeOf({ a: 'v1' }),
+    site,
+    { overwrite: true, placing: { delete: true, maxDelete: '1' }, writer },
+    host,
+  )
   assert.deepEqual([files.removed, fs.readdirSync(site)], [1, ['a']])
 })

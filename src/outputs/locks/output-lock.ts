@@ -68,8 +68,8 @@ export class OutputLock {
    * Undefined unless this member was dead or frozen while the others went on without it. They may then have written a newer version since
    * the returned time, in milliseconds by the file system's clock. A power cut can make a lock look lost that was released or never made.
    *
-   * A member that held no lock cannot know of others. So on a file server every resumed order counts, if its time is known and its files
-   * are replaced `oneByOne`. A directory that is replaced whole has no time to compare.
+   * A member that held no lock cannot know of others. So on a file server every resumed order counts, if its time is known.
+   * After a lost lock, a directory that is not replaced `oneByOne` counts as written by others at any time.
    */
   async awaySince(oneByOne: boolean): Promise<number | undefined> {
     const { writer, resumedFrom } = this.#options
@@ -79,7 +79,8 @@ export class OutputLock {
     const lost = (await this.#host.lostLocks?.()) ?? new Set()
     const locks = [lockNameOf(name), join(name, lockNameOf(''))]
     const hasLostLock = locks.some((lock) => lost.has(join(parent.real, lock, writer.id)))
-    if (!hasLostLock && !(oneByOne && resumedFrom > 0 && isRemote(blockingMountOf(join(parent.real, name))))) return undefined
+    if (hasLostLock && !oneByOne) return 0
+    if (!hasLostLock && !(resumedFrom > 0 && isRemote(blockingMountOf(join(parent.real, name))))) return undefined
     // A file server's clock may be behind. The lock was changed a moment ago, so its ctime tells by how much at most.
     const look = this.#held && (await lookAt(this.#held.directory.at(basename(dirname(this.#held.aside)))))
     if (look === undefined) return hasLostLock ? 0 : undefined

@@ -3,13 +3,14 @@ import test from 'node:test'
 import * as fc from 'fast-check'
 import { mountPointsIn } from './absent-disks.ts'
 
-test('an fstab gives its mount points, without comments and swap', () => {
+test('an fstab gives its mount points, without comments, swap and noauto', () => {
   const lines = [
     '# /dev/sda1 /commented ext4',
     '  #/dev/sda1 /indented ext4',
     '',
     ' \tUUID=1\t/srv/data/  ext4 defaults 0 2',
-    'LABEL=a\\040b /mnt/my\\040disk\\134 xfs noauto\r',
+    'LABEL=a\\040b /mnt/my\\040disk\\134 xfs nofail\r',
+    '/dev/sdc1 /mnt/usb vfat user,noauto',
     'nas:/export /mnt/nas nfs x-systemd.automount',
     '/dev/sdb1 /short\r',
     '/swapfile none swap sw',

@@ -6,14 +6,14 @@ import { pathOfField } from './mount-table.ts'
 import type { Mounts } from './mounts.ts'
 
 /**
- * The mount points in the text of an fstab(5), read as Latin-1. Those with `noauto` count too: such a disk is the likeliest to be absent.
+ * The mount points in the text of an fstab(5), read as Latin-1. Those with `noauto` are left out, since they may well be absent.
  * Those of an automounter are in the table of mounts for as long as it runs.
  */
 export function mountPointsIn(fstab: string): string[] {
   return fstab.split('\n').flatMap((line) => {
-    const [source = '', point = '', type = ''] = line.replace(/^[ \t]+/, '').split(/[ \t\r]+/)
+    const [source = '', point = '', type = '', options = ''] = line.replace(/^[ \t]+/, '').split(/[ \t\r]+/)
     const isMount = !source.startsWith('#') && point.startsWith('/') && type !== 'swap' && type !== 'ignore'
-    return isMount ? posix.resolve(pathOfField(point)) : []
+    return isMount && !options.split(',').includes('noauto') ? posix.resolve(pathOfField(point)) : []
   })
 }
 

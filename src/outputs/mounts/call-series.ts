@@ -15,7 +15,7 @@ type Change = 'fchown' | 'lchown' | 'fchmod' | 'futimes' | 'lutimes' | 'fsync' |
 type Results = Record<Change | 'access', void> & { fstat: fs.Stats; lstat: fs.Stats; open: number }
 
 /** A call of node:fs. */
-export function* fsCall<Name extends keyof Results>(name: Name, ...args: (NativePath | number)[]): Series<Results[Name]> {
+export function* fsCall<Name extends keyof Results>(name: Name, ...args: (NativePath | number | Date)[]): Series<Results[Name]> {
   const now = (): unknown => Reflect.apply(fs[`${name}Sync`], fs, args)
   return (yield { now, later: () => Reflect.apply(promisify(fs[name] as (...args: never[]) => void), fs, args) }) as never
 }

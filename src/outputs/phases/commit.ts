@@ -13,24 +13,28 @@ import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
 import { formatLine, lingeringPaths, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
 import { exchange } from '../disk/name-exchange.ts'
-import { about, disturbed, errnoName, isDisturbed, isGone, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import { about, cannotRemove, disturbed, errnoName, isDisturbed, isGone, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
 import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { lookAt, lookOf, type Look, type Stamp } from '../disk/look.ts'
+import { readChecksum } from '../local-changes.ts'
 import type { NativePath } from '../native-path.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOwn } from '../disk/permissions.ts'
-import type { PlacedFiles } from '../placing.ts'
+import type { PlacedFiles, Rescued } from '../placing.ts'
+import { rescue } from '../rescue/rescue.ts'
 import { mayGoWith } from './entry-steps.ts'
 import { sizeOf, withInner } from './inner-steps.ts'
 import type { Plan } from './plan.ts'
 import { remove } from '../removal.ts'
 import type { Removals } from './removals.ts'
 import { setOwnerOfLink, setRights, setTime, setTimeAt } from '../disk/rights.ts'
+import { isInStage } from '../stage-name.ts'
 import { finishFile, type Staging } from './staging.ts'
 import { inBatchesOr, listFiles, type StepPlace } from './step-batches.ts'
 import { countSteps } from './step-counts.ts'
 import { Sweep } from './sweep.ts'
-import { warningsOfUnadjusted } from './plan-warnings.ts'
+import { isListInDoubt } from '../hazards/plan-facts.ts'
+import { hasNewIds, idsAfter } from '../hazards/source-lineage.ts'
 import { pooled } from '../mounts/pool-calls.ts'
 import { runInPool } from '../mounts/call-series.ts'
 
@@ -38,6 +42,8 @@ const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */
 const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR']
 const LINES_AT_A_TIME = 512
+/** Reading a longer file again would slow its delivery down. */
+const MAX_SUMMED_BYTES = 16 * 1024 * 1024
 
 /** One plan being carried out. */
 export class Commit {
@@ -58,8 +64,10 @@ export class Commit {
   /** The directory that is replaced whole now lies in the stage. */
   #isExchanged = false
   #isBegunRecorded = false
+  #rescued: Rescued | undefined
 
-  constructor(job: Job, { steps, removals }: Plan, staging: Staging, lock: OutputLock) {
+  constructor(job: Job, { steps, removals }: Plan, staging: Staging, lock: OutputLock, rescued?: Rescued) {
+    this.#rescued = rescued
     this.#lock = lock
     this.#job = job
     this.#steps = steps
@@ -88,6 +96,7 @@ export class Commit {
     if (!isGiven) await this.#staging.complete()
     // A single file needs no record in advance. It changes in one step, and its stamp shows whether that happened.
     if (isTree && this.#hasNews()) await this.#note(true)
+    if (!isGiven) this.#rescued = await rescue(this.#job, { steps: this.#steps, removals: this.#removals })
     await this.#lock.confirm()
     if (!isGiven) await this.#staging.check((warning) => warnings.push(warning))
     const places = this.#steps.filter(({ action, below }) => action === 'make' && !below.includes('/'))
@@ -108,8 +117,19 @@ export class Commit {
     this.#stranded = (await stages.clear()).map((path) => relative(shownPath(this.#job, ''), path))
     await (isTree ? this.#settle() : this.#lock.release(this.#homes.size > 0 || isGiven))
     await stages.syncHomes(this.#homes)
+    if (!isTree) await this.#sumUp(this.#steps[0]!)
     if (this.#hasNews()) await this.#note(false)
-    warnings.push(...warningsOfUnadjusted([...this.#unadjusted.keys()].map(({ entry }) => shownPath(this.#job, entry.path))))
+    // The stage of another user's killed delivery is no part of the destination.
+    const stuck = this.#sweep.left.find((path) => !isInStage(path))
+    this.#hasChanged ||= stuck !== undefined
+    if (stuck !== undefined) throw cannotRemove(shownPath(this.#job, ''), stuck)
+  }
+
+  /** Reads a single file that was moved or cloned into place, so that its record can tell a later edit from a `touch`. */
+  async #sumUp({ home, below, entry, action }: Step): Promise<void> {
+    const { checksums } = this.#staging
+    if (action === 'keep' || checksums[0]! >= 0 || entry.bytes > MAX_SUMMED_BYTES || this.#job.host.records === undefined) return
+    checksums[0] = (await this.#job.directories.in(home, (directory) => readChecksum(directory.at(below), entry.bytes))) ?? -1
   }
 
   async #placeOf(step: Step): Promise<StepPlace> {
@@ -153,14 +173,16 @@ export class Commit {
       written: count - directories - counts.unchanged,
       unchanged: counts.unchanged + job.unchanged.files,
       removed: this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed,
+      ...(this.#rescued && { rescued: this.#rescued }),
       ...(left.count > 0 && { left: left.list() }),
       ...(job.warnings.length > 0 && { warnings: job.warnings }),
     }
   }
 
   #hasNews(): boolean {
-    const { before } = this.#job
-    const isSettled = before !== undefined && !before.isBegun && this.#removals.dropped.size === 0
+    const { before, otherUsers } = this.#job
+    const isLatest = otherUsers.length === 0 && !hasNewIds(this.#job)
+    const isSettled = before !== undefined && !before.isBegun && this.#removals.dropped.size === 0 && isLatest
     return !isSettled || this.#steps.some((step) => !step.isKnown || needsChange(this.#job, step))
   }
 
@@ -217,6 +239,8 @@ export class Commit {
       // directory that the plan has accepted.
       if (!['EBUSY', 'EPERM', 'EACCES'].includes(errnoName(error) ?? '') || entry.kind !== 'file' || step.found?.kind !== 'file')
         throw error
+      // A file that was rescued by a hard link would lose its bytes there too.
+      if (this.#rescued !== undefined && (await lookAt(directory.at(name)))?.links !== 1) throw error
       await this.#fill(directory, step)
     }
   }
@@ -267,7 +291,7 @@ export class Commit {
         if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
         // A directory of a lower layer of an overlay file system cannot be renamed.
         this.#hasChanged = true
-        await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name)))
+        await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name), true))
         return pooled.rename(staged, path)
       }
       try {
@@ -343,7 +367,9 @@ export class Commit {
     const path = shownPath(this.#job, '')
     const point = this.#job.mounts.above(path)
     const mount = point !== '/' && this.#job.mounts.has(point) ? point : undefined
-    const head = { content: source.id, isBegun, at: Date.now(), hasSeveralSources: this.#job.attributes?.hasSeveralSources, mount }
+    const origin = { hasSeveralSources: this.#job.attributes?.hasSeveralSources, sourceIds: idsAfter(this.#job) }
+    const isPartial = (isBegun && isListInDoubt(this.#job)) || undefined
+    const head = { content: source.id, isBegun, isPartial, at: Date.now(), ...origin, mount }
     // The lines of a new directory are final before it is renamed, so they are made only once.
     const isNew = this.#job.before === undefined && this.#steps.length === 1 && this.#steps[0]!.inner > 0
     const begun = isNew && this.#isBegunRecorded ? await host.records.open(path) : undefined
@@ -363,7 +389,7 @@ export class Commit {
   async *#lines(isBegun: boolean, looked: ReadonlyMap<Step, Stamp | undefined>): AsyncGenerator<Uint8Array, void> {
     const { before, unchanged } = this.#job
     yield* unchanged.lines()
-    if (isBegun) yield* this.#job.old?.lines() ?? []
+    if (isBegun) yield* this.#job.old?.record?.without([]) ?? []
     const lines: string[] = []
     const take = (): Uint8Array => Buffer.from([...lines.splice(0), ''].join('\n'))
     for (const step of withInner(this.#job, this.#steps)) {

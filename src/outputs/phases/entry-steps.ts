@@ -2,8 +2,8 @@
  * Compares the content's entries with the disk, and decides a step for each. Nothing is written yet. Impossible changes are refused here,
  * with their reason.
  *
- * The source's entry normally replaces any existing entry of the same name. There are two exceptions: a directory with files that no
- * delivery wrote, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
+ * The source's entry normally replaces any existing entry of the same name. There are two exceptions: the machine's own directory
+ * with its files, and anything that is not a file, directory or link. The machine's own links that lead out of the destination are never
  * replaced, because they were put there on purpose. They are followed if they stay below the roots, and refused otherwise.
  * Links in a release are never followed: the release's own output replaces them, and any other output is refused.
  * An entry that another user may have planted in a directory like /tmp is refused. Root replaces another user's link, unless it leads to
@@ -29,6 +29,7 @@ import type { PlannedEntry } from './planned-entries.ts'
 import {
   asFound,
   checkMayReplace,
+  givesWayWhole,
   holdsOwnFiles,
   isWholeSource,
   keepDirectory,
@@ -221,7 +222,7 @@ async function planFile(
 }
 
 /** Returns the checksum of an existing file if it has the entry's bytes, and undefined otherwise. */
-async function checksumIfRight(
+export async function checksumIfRight(
   directory: Directory,
   name: string,
   { source }: Job,
@@ -236,23 +237,23 @@ async function checksumIfRight(
   }
 }
 
-/** Refuses to replace a directory with a file or link, unless deliveries wrote everything in it. */
+/** Refuses to replace a directory with a file or link, if something in it has to stay. */
 async function checkCanGo(job: Job, { entry }: PlannedEntry, parent: Directory, name: string, found: Look): Promise<void> {
   const path = join(parent.real, name)
-  const staying = await findStaying(parent, name, found, mayGoWith(job, entry.path, path))
+  const staying = await findStaying(parent, name, found, mayGoWith(job, entry.path, path, givesWayWhole(job, entry.path)))
   if (staying !== undefined) throw holdsOwnFiles(path, entry, staying)
 }
 
 /**
- * Decides which entries of a directory may be removed when the source lacks it. Delivered entries may go. With `delete`, everything may go
- * except mounts, excluded paths and the agent's own files.
+ * Decides which entries of a directory may be removed when the source lacks it. Delivered entries may go. With `delete` or `isWhole`,
+ * everything may go except mounts, excluded paths and the agent's own files.
  */
-export function mayGoWith(job: Job, entryPath: string, path: string): MayGo {
+export function mayGoWith(job: Job, entryPath: string, path: string, isWhole: boolean = false): MayGo {
   return async (inside, found) => {
     const below = `${entryPath}${inside.slice(path.length)}`
     if (isSpared(job.spared, below) || isExcluded(job.placing, below, found.kind === 'directory')) return false
     if (job.mounts.has(inside) || job.host.isReserved(dirname(inside), splitPath(inside)[1])) return false
-    if (job.placing.delete === true || found.kind === 'directory') return true
+    if (isWhole || job.placing.delete === true || found.kind === 'directory') return true
     return (await compareWithRecord(job.before, below, nativePath(inside), found)) === 'same'
   }
 }

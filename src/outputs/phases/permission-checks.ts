@@ -1,12 +1,13 @@
 /** Finds the steps of a plan that would fail for a lack of permission. Without this, some would fail after others have changed files. */
 import * as fs from 'node:fs'
+import { allows } from '../../core/lib/hazards/hazard-table.ts'
 import { closing } from '../disk/closing.ts'
 import type { Directory } from '../disk/directory.ts'
 import type { Look } from '../disk/look.ts'
 import { isOwn, unlinkingIn, whyUnchangeable } from '../disk/permissions.ts'
-import { about, errnoName, NOT_TO_THEM, notWritable } from '../failures.ts'
+import { about, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
 import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
-import { needsChange } from './adjusting.ts'
+import { isGiven, needsChange } from './adjusting.ts'
 import { inBatchesOr } from './step-batches.ts'
 import { pooled } from '../mounts/pool-calls.ts'
 
@@ -69,8 +70,12 @@ async function checkAdjustable(job: Job, directory: Directory, { entry, below, r
   }
   if (rights.isOwnerOrdered && (rights.uid !== found.uid || rights.gid !== found.gid))
     await pooled.lchown(path, found.uid, found.gid).catch(refusing(NOT_TO_THEM))
-  if (entry.kind === 'symlink') return
-  await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
-    if (needsMode) await handle.chmod(found.mode)
-  }).catch(refusing('it belongs to another user, so the user that runs the agent may not change its permissions'))
+  if (entry.kind === 'symlink' || (!needsMode && allows(job.placing, 'access-lost'))) return
+  // Only a user who may change the permissions may set the time.
+  await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), (handle) => handle.chmod(found.mode)).catch((error: unknown) => {
+    if (needsMode || errnoName(error) !== 'EPERM')
+      return refusing('it belongs to another user, so the user that runs the agent may not change its permissions')(error)
+    const lost = isGiven(rights, found) ? 'its new time' : 'its new permissions'
+    throw OutputFailure.refused({ code: 'access-lost', params: { files: shownPath(job, entry.path), lost, variant: 'unadjusted' } }, error)
+  })
 }

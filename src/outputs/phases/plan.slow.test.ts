@@ -54,16 +54,17 @@ test('steps that the user may not take are found before the first change', onlyR
   assertRefused({ z: 'v1' }, { mode: '0640' }, /site\/z.*may not change its permissions/)
 })
 
-test("bits that another user's file cannot get are a warning, until a later output sets them", onlyRoot, (context) => {
+test("bits that another user's file cannot get are refused, or left for a later output to set", onlyRoot, (context) => {
   const { site, deliver } = makeSite(context, { secret: { mode: 0o644, text: 's' }, run: { mode: 0o644, text: 'r' } })
   const paths = ['secret', 'run'].map((name) => join(site, name))
   for (const path of paths) fs.chownSync(path, 4711, NOBODY)
   for (const path of paths) fs.chmodSync(path, 0o664)
   const next = { index: 'v1', secret: { mode: 0o640, text: 's' }, run: { mode: 0o755, text: 'r' } }
-  for (let times = 0; times < 2; times++) assert.match(String(deliver(next).files?.warnings), /site\/run and 1 more belong to another user/)
+  assert.match(String(deliver(next).error), /access-lost.*site\/run.*its new permissions/)
+  for (let times = 0; times < 2; times++) assert.equal(deliver(next, { allow: ['access-lost'] }).error, undefined)
   assert.deepEqual(paths.map(modeOf), [0o664, 0o664])
   for (const path of paths) fs.chownSync(path, NOBODY, NOBODY)
-  assert.equal(deliver(next).files?.warnings, undefined)
+  assert.equal(deliver(next).error, undefined)
   assert.deepEqual(paths.map(modeOf), [0o660, 0o775])
 })
 
@@ -90,12 +91,11 @@ test('a replaced file that cannot keep its group is closed to its new group, unl
   assert.deepEqual([modeAfter('v2', {}), modeAfter('v3', { mode: '0640' })], [0o600, 0o640])
 })
 
-test('a stale file that cannot be removed is reported as left, and is removed later when that is possible', onlyRoot, (context) => {
-  const { site, deliver, foresee } = makeSite(context, { 'old/page': 'v1' })
-  const left = { count: 1, paths: ['old/page'] }
+test('a stale file that cannot be removed refuses the output, unless it is excluded', onlyRoot, (context) => {
+  const { site, deliver, assertRefused } = makeSite(context, { 'old/page': 'v1' })
   fs.chownSync(join(site, 'old'), 0, 0)
-  assert.deepEqual(foresee({ index: 'v2' }).preview?.left, left)
-  assert.deepEqual(deliver({ index: 'v2' }).files, { written: 1, unchanged: 0, removed: 0, changedHere: 0, left })
+  assertRefused({}, {}, /the source lacks old\/page, and .* may not remove it/)
+  assert.deepEqual(deliver({ index: 'v2' }, { spare: ['/old/'] }).files, { written: 1, unchanged: 0, removed: 0, changedHere: 0 })
   fs.chownSync(join(site, 'old'), NOBODY, NOBODY)
   assert.deepEqual(deliver({ index: 'v2' }).files, { written: 0, unchanged: 1, removed: 1, changedHere: 0 })
   assert.deepEqual(fs.readdirSync(site), ['index'])

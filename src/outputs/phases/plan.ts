@@ -8,12 +8,13 @@
  *   inner-steps.ts        the steps below a new directory, which are made on demand
  *   whole-directory.ts    the steps for a directory that is replaced in one step
  *   removals.ts           the entries that go
+ *   ../hazards            refuses a plan that would do harm
  *   permission-checks.ts  refuses steps that this user may not take
  *   needed-room.ts        refuses steps that do not fit on their disk
  */
 import { findDelivered } from '../delivered.ts'
 import { Looks } from '../disk/looks.ts'
-import { notWritable } from '../failures.ts'
+import { cannotRemove } from '../failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
 import { needsChange } from './adjusting.ts'
 import { planSteps } from './entry-steps.ts'
@@ -21,7 +22,7 @@ import { withInner } from './inner-steps.ts'
 import { checkPermissions } from './permission-checks.ts'
 import { planRemovals, type Removals } from './removals.ts'
 import { inBatches } from './step-batches.ts'
-import { checkRemovedShare, removedShare, warningOfShare, type RemovedShare } from './step-counts.ts'
+import { checkRemovedShare, removedShare, type RemovedShare } from './step-counts.ts'
 import { planWhole } from './whole-directory.ts'
 
 export interface Plan {
@@ -41,12 +42,16 @@ export function hasChanges(job: Job, { steps, removals: { stale, others, respell
 }
 
 /** Whether the destination has a file of the content that another writer has changed since a time, in milliseconds. */
-export function meetsOthersFiles({ old, before }: Job, { steps }: Plan, since: number): boolean {
+export function meetsOthersFiles({ old, before, entries }: Job, { steps }: Plan, since: number): boolean {
   const isOthers = ({ entry, found }: Step): boolean =>
     found?.kind === 'file' &&
     Number(found.ctimeNs) / 1e6 >= since &&
     findDelivered(before?.entries.get(entry.path) ?? [], found) === undefined
-  return old === undefined ? steps.some(isOthers) : !old.hasOwnFiles
+  if (old === undefined) return steps.some(isOthers)
+  // The directory itself does not count, because taking the lock changes it.
+  let isNewer = since === 0
+  for (let index = 1; index < entries.count; index++) isNewer ||= Number((old.looks.at(index) || undefined)?.ctimeNs) / 1e6 >= since
+  return isNewer && !old.hasOwnFiles
 }
 
 /** Whether the names that a plan writes to are still as it has found them. */
@@ -70,12 +75,6 @@ export function checkRemovalLimit(job: Job, plan: Plan): void {
   checkRemovedShare(job.placing, shownPath(job, ''), () => shareOf(job, plan))
 }
 
-/** Returns a warning if `delete` removes most of a directory that no delivery has written. */
-export function warningOfRemovals(job: Job, plan: Plan): string | undefined {
-  const isSuspect = job.isFirst && plan.removals.others.length > 0
-  return isSuspect ? warningOfShare(job.placing, shownPath(job, ''), () => shareOf(job, plan)) : undefined
-}
-
 function shareOf(job: Job, { steps, removals }: Plan): RemovedShare {
   return removedShare(job.old === undefined ? steps : withInner(job, steps), removals.files.count, job.unchanged.files)
 }
@@ -83,7 +82,5 @@ function shareOf(job: Job, { steps, removals }: Plan): RemovedShare {
 /** Refuses a plan that this user could not finish. */
 export async function checkFeasible(job: Job, { steps, removals: { obstacle } }: Plan): Promise<void> {
   await checkPermissions(job, steps)
-  if (obstacle === undefined) return
-  const reason = `the source lacks ${obstacle}, and the agent may not remove it: it is read-only, immutable or another user's (--exclude spares it)`
-  throw notWritable(shownPath(job, ''), reason)
+  if (obstacle !== undefined) throw cannotRemove(shownPath(job, ''), obstacle)
 }

@@ -4,6 +4,8 @@
  */
 import { basename, dirname, join } from 'node:path/posix'
 import type { Delivered, DeliveredEntry } from '../delivered.ts'
+import { recordedId } from '../hazards/source-lineage.ts'
+import { topOf } from '../job.ts'
 
 /** The records of `relatedPaths`, by their paths. */
 export type Related = ReadonlyMap<string, Delivered | undefined>
@@ -23,11 +25,14 @@ export function joinRecords(dest: string, own: Delivered | undefined, related: R
   if (counting.length === 0) return undefined
   const entries = new Map(own?.entries)
   const writtenAt = lastWrites(own)
+  const sourceIds = [...(own?.sourceIds ?? [])]
   let at = Infinity
   for (const { path, record } of counting) {
     const isAbove = path === dirname(dest)
     const name = basename(isAbove ? dest : path)
     if ((writtenAt.get(isAbove ? '' : name) ?? 0) > record.at) continue
+    const id = recordedId(record.sourceIds, isAbove ? name : '')
+    if (id !== undefined) sourceIds.push([isAbove ? '' : name, id])
     for (const [inner, known] of record.entries) {
       if (isAbove && topOf(inner) !== name) continue
       const moved = isAbove ? inner.slice(name.length + 1) : inner === '' ? name : `${name}/${inner}`
@@ -36,7 +41,16 @@ export function joinRecords(dest: string, own: Delivered | undefined, related: R
       at = Math.min(at, record.at, own?.at ?? Infinity)
     }
   }
-  return at === Infinity ? undefined : { content: own?.content ?? '', isBegun: true, at, entries }
+  return at === Infinity
+    ? undefined
+    : {
+        content: own?.content ?? '',
+        isBegun: true,
+        ...(own?.isPartial && { isPartial: true }),
+        at,
+        entries,
+        ...(sourceIds.length > 0 && { sourceIds }),
+      }
 }
 
 /** When a file was last written below each name at the top, and under '' anywhere. */
@@ -46,8 +60,4 @@ function lastWrites(record: Delivered | undefined): Map<string, number> {
     for (const { stamp } of known)
       for (const name of ['', topOf(path)]) times.set(name, Math.max(times.get(name) ?? 0, Math.floor(Number(stamp?.ctimeNs ?? 0) / 1e6)))
   return times
-}
-
-function topOf(path: string): string {
-  return path.split('/', 1)[0]!
 }

@@ -9,9 +9,11 @@ import { lookAt, type Look } from '../disk/look.ts'
 import { unlinkingIn, type MayUnlink } from '../disk/permissions.ts'
 import { trustedRealPath } from '../disk/planted.ts'
 import { about, errnoName, goneOrThrow } from '../failures.ts'
+import { MisreadExclusions } from '../hazards/misread-exclusions.ts'
+import { markForeign } from '../hazards/source-lineage.ts'
 import { pathIn, shownPath, splitPath, type Job, type Step } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
-import { PathTally } from '../path-tally.ts'
+import { RemovedFiles } from '../path-tally.ts'
 import type { PathList } from '../placing.ts'
 import { isInRelease } from '../release-links.ts'
 import { ALL_MAY_GO, foreseeRemoval, type MayGo } from '../removal.ts'
@@ -25,6 +27,7 @@ import { inspectStale } from './inspection.ts'
 export interface Removals {
   /** All files and links that go, in any way. */
   readonly files: PathList
+  readonly removed: RemovedFiles
   /** How many of them go with the entries that are in the way. */
   readonly displacedCount: number
   /** The files that an interrupted output of the same content has removed. They count as removed by this one. */
@@ -35,17 +38,15 @@ export interface Removals {
   readonly stale: readonly { readonly path: string; readonly found: Look }[]
   /** With `delete`: the outermost of the other entries to remove. */
   readonly others: readonly string[]
-  /** With `delete`: the first entry that this user may not remove. */
+  /** The first entry that has to go, and that this user may not remove. */
   readonly obstacle: string | undefined
-  /** Stale files that this user may not remove. */
-  readonly stuck: readonly string[]
   /** Entries that this user may move out of the way, but not remove. */
   readonly stranded: readonly string[]
   /** Entries that the content has under another spelling. They are renamed instead of removed. */
   readonly respellings: readonly Respelling[]
   /** The recorded entries that the content lacks, without the excluded ones. */
   readonly dropped: ReadonlyMap<string, readonly DeliveredEntry[]>
-  /** The recorded entries that the order excludes. They stay in the record, so that a later order can still remove them. */
+  /** The recorded entries that are excluded or another source's. They stay in the record, so that a later order can remove them. */
   readonly excluded: ReadonlyMap<string, readonly DeliveredEntry[]>
 }
 
@@ -59,13 +60,13 @@ export async function planRemovals(job: Job, steps: readonly Step[]): Promise<Re
   return search.result()
 }
 
-type Gathered = { -readonly [Key in Exclude<keyof Removals, 'files'>]: Mutable<Removals[Key]> }
+type Gathered = { -readonly [Key in Exclude<keyof Removals, 'files' | 'removed'>]: Mutable<Removals[Key]> }
 type Mutable<T> = T extends readonly (infer Item)[] ? Item[] : T
 
 class RemovalSearch {
   readonly #job: Job
   readonly #steps: readonly Step[]
-  readonly #files = new PathTally()
+  readonly #files: RemovedFiles
   readonly #found: Gathered
   /** The dropped entries that no search has met yet. A directory comes before its entries. */
   readonly #unmet: Map<string, readonly DeliveredEntry[]>
@@ -75,14 +76,15 @@ class RemovalSearch {
   constructor(job: Job, steps: readonly Step[]) {
     this.#job = job
     this.#steps = steps
-    const { dropped, excluded } = findUnnamed(job)
+    this.#files = new RemovedFiles(new MisreadExclusions(job, shownPath(job, '')))
+    const { dropped, excluded } = markForeign(job, findUnnamed(job))
     this.#unmet = new Map([...dropped].sort(([a], [b]) => (a < b ? -1 : 1)))
     const counts = { displacedCount: 0, resumedCount: 0, keptCount: 0 }
-    this.#found = { ...counts, stale: [], others: [], obstacle: undefined, stuck: [], stranded: [], respellings: [], dropped, excluded }
+    this.#found = { ...counts, stale: [], others: [], obstacle: undefined, stranded: [], respellings: [], dropped, excluded }
   }
 
   result(): Removals {
-    return { ...this.#found, files: this.#files.list() }
+    return { ...this.#found, files: this.#files.list(), removed: this.#files }
   }
 
   async findDisplaced(): Promise<void> {
@@ -141,7 +143,7 @@ class RemovalSearch {
       const state = await directories
         .in(home, (directory) => this.#planStale(directory, path, entries))
         .catch((error: unknown) => (errnoName(error) === 'EACCES' ? 'stuck' : goneOrThrow(error)))
-      if (state === 'stuck' && isFile) this.#found.stuck.push(path)
+      if (state === 'stuck' && isFile) this.#found.obstacle ??= path
       if (state === 'kept') this.#found.keptCount++
       if (state === 'gone' && isFile && isResuming && entries.some(({ mark }) => mark === 'removed')) this.#found.resumedCount++
     }

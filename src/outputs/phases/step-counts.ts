@@ -72,15 +72,3 @@ export function checkRemovedShare({ maxDelete: limit }: Placing, path: string, s
   const { removed, files } = share()
   if (removed > amountOf(limit, files)) throw OutputFailure.refused({ code: 'too-many-removals', params: { path, removed, files, limit } })
 }
-
-/**
- * Returns a warning if `delete` removes most of a directory. Ask it only about one that no delivery has written. rsync looks at the final
- * slash of the source and not at that of the destination, so such an order has probably named another directory than was meant.
- */
-export function warningOfShare({ delete: deletes, maxDelete }: Placing, path: string, share: () => RemovedShare): string | undefined {
-  if (deletes !== true || maxDelete !== undefined) return undefined
-  const { removed, files } = share()
-  if (2 * removed <= files) return undefined
-  const advice = "With a final slash, --dest gets the source as a folder of its own. Without one, it gets the source's contents."
-  return `--delete takes ${removed} of the ${files} files of ${path}, which Polycast has never written. ${advice}`
-}

@@ -7,14 +7,18 @@ import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
 import { isSame, type Look, type Stamp } from '../disk/look.ts'
 import { hasGivenMode, NOT_ORDERED, parentMode, rightsFor, type Rights } from '../disk/rights.ts'
 import { checkKind } from '../early-checks.ts'
-import { notWritable, OutputFailure } from '../failures.ts'
+import { inTheWay, notWritable, OutputFailure } from '../failures.ts'
 import type { Job, Step } from '../job.ts'
 import type { OutputSource } from '../output-source.ts'
+import { mayDisplaceOwn } from '../rescue/rescue-terms.ts'
 import { needsChange } from './adjusting.ts'
 import type { PlannedEntry } from './planned-entries.ts'
 
 /** The parts of a job that the rules read. */
-export interface Terms extends Pick<Job, 'name' | 'rights' | 'before' | 'attributes' | 'placing' | 'mayReplace' | 'isRelease'> {
+export interface Terms extends Pick<
+  Job,
+  'name' | 'rights' | 'before' | 'attributes' | 'placing' | 'mayReplace' | 'isRelease' | 'rescueRoots'
+> {
   readonly source: Pick<OutputSource, 'id' | 'rangeId'>
   /** The umask of a host's login. Without it, that of this process counts. */
   readonly umask?: number
@@ -44,16 +48,24 @@ export function mayStay(job: Terms, step: Step): boolean {
 }
 
 /**
- * Refuses an entry that may not be replaced. A directory replaces a file only if a delivery wrote that file, or if the order removes the
- * machine's files anyway. In the place of a whole source `delete` is not enough: naming that place was probably a mistake.
+ * Refuses an entry that may not be replaced. A directory replaces a file of the machine only if that file is rescued, or if the order
+ * removes such files anyway. In the place of a whole source neither is enough: naming that place was probably a mistake.
  */
 export function checkMayReplace(job: Terms, { entry }: PlannedEntry, path: string, found: Look, isDelivered: boolean): void {
   if (entry.path === '' && !job.mayReplace) throw OutputFailure.refused({ code: 'dest-exists', params: { path } })
   const isSource = isWholeSource(job, entry.path) && !(job.isRelease && entry.path !== '')
   if (isSource && entry.kind === 'file' && !isDelivered && job.placing.delete === true) checkKind(path, found, false)
   if (found.kind !== 'file' || entry.kind !== 'directory' || isDelivered || job.placing.replace === true) return
-  if (!isSource && (job.placing.delete === true || job.isRelease)) return
+  if (!isSource && (job.placing.delete === true || job.isRelease || mayDisplaceOwn(job))) return
   throw notWritable(path, 'there is a file of this machine, and the source is a directory')
+}
+
+/**
+ * Whether a directory gives way to a file or link although the machine has edited or added files in it. A delivery must have made it.
+ * A directory that the machine has made, such as one for uploads, is in use under that name, and a rescue would not keep it so.
+ */
+export function givesWayWhole(job: Terms, path: string): boolean {
+  return mayDisplaceOwn(job) && job.before?.entries.get(path)?.some(({ kind }) => kind === 'directory') === true
 }
 
 /** Whether an entry is a whole source: the content itself, or one of several sources. */
@@ -116,7 +128,7 @@ export function keepLink(job: Terms, planned: PlannedEntry, place: Place, found:
 
 /** The refusal to put a file or link in the place of a directory from which `staying` may not be removed. */
 export function holdsOwnFiles(path: string, { kind }: TreeEntry, staying: string): OutputFailure {
-  return notWritable(path, `it is a directory with files of this machine (${staying}), and the source has a ${NOUNS[kind]} of that name`)
+  return inTheWay(path, `it is a directory with files of this machine (${staying}), and the source has a ${NOUNS[kind]} of that name`)
 }
 
 /** The rights of an entry that is created. Only a link keeps the owner of the one that it replaces. */

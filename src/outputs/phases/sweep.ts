@@ -1,6 +1,6 @@
 /**
- * Carries out the removals of a plan, once the content is in place. An entry that cannot be removed does not fail the output, because the
- * new version is already in use. It is reported as left.
+ * Carries out the removals of a plan, once the content is in place. It goes on after an entry that cannot be removed, and the
+ * commit fails once it has recorded that entry.
  */
 import { join } from 'node:path'
 import type { Directory } from '../disk/directory.ts'
@@ -21,7 +21,7 @@ export class Sweep {
   /** Files and links that are gone. */
   removed = 0
   /** The paths that should have gone and are still there. */
-  readonly left: string[]
+  readonly left: string[] = []
   /** Directories whose entries changed. */
   readonly homes: Set<string> = new Set()
   readonly #job: Job
@@ -32,7 +32,6 @@ export class Sweep {
     this.#job = job
     this.#removals = removals
     this.#kept = removals.keptCount
-    this.left = [...removals.stuck]
   }
 
   async run(): Promise<void> {

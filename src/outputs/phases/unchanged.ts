@@ -39,6 +39,7 @@ export async function divideByChange(
   const isTrusted = await record.forEach((line) => {
     const index = entries.find(line.path)
     if (index === undefined) stale.push(line.path)
+    if (line.isForeign === true) return void rest.push(line)
     const isAlike = index !== undefined && isSame[index] === 0 && line.kind === entries.kindAt(index) && line.mode === entries.modeAt(index)
     if (isAlike && line.kind === 'file' && isFileSame(job, index, line, record.head.at, looks, recorded)) files++
     else if (isAlike && line.kind === 'directory' && isDirectorySame(job, index, line, looks)) directories.set(index, line)

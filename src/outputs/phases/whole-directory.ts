@@ -4,19 +4,23 @@
  */
 import type { OpenRecord } from '../delivered.ts'
 import { findDelivered, type Delivered } from '../delivered.ts'
+import { lookAt } from '../disk/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import type { Rights } from '../disk/rights.ts'
 import { checkUnmounted } from '../early-checks.ts'
-import { notWritable } from '../failures.ts'
+import { about, notWritable } from '../failures.ts'
 import { shownPath, type Job, type OldDirectory, type Step } from '../job.ts'
-import { findStaying } from '../removal.ts'
+import type { Placing } from '../placing.ts'
+import { findStaying, type MayGo } from '../removal.ts'
+import { isExcluded } from '../spared.ts'
+import { isInStage } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
 import { checkOwner } from './handed-over.ts'
 import { makeNew, rightsOver, type Place } from './step-rules.ts'
 import type { PlannedEntry } from './planned-entries.ts'
 import { lookAtEntries } from './unchanged.ts'
 
-type Known = Omit<Job, 'before' | 'unchanged' | 'old' | 'readOnly'>
+type Known = Omit<Job, 'before' | 'unchanged' | 'old' | 'readOnly' | 'isListDamaged'>
 
 /** Looks at the old directory and reads its record into columns. `before` has only the lines of the directory itself. */
 export async function readOld(job: Known, record: OpenRecord | undefined): Promise<Pick<Job, 'old' | 'before'>> {
@@ -50,9 +54,20 @@ export async function readOld(job: Known, record: OpenRecord | undefined): Promi
     isChangedAt: (index) => isChanged[index] === 1,
     hasOwnFiles,
     mayBeEqual: !hasOwnFiles && hasAllEntries(job, looks),
-    lines: () => (isTrusted === true ? record!.without([]) : []),
+    record: isTrusted === true ? record : undefined,
   }
   return { old, before: isTrusted === true ? before : undefined }
+}
+
+/** The first path below an existing directory that the order excludes. A directory with such a path cannot be replaced in one step. */
+export async function findExcluded(place: Pick<Job, 'parent' | 'name'>, placing: Placing): Promise<string | undefined> {
+  const found = placing.spare === undefined ? undefined : await lookAt(place.parent.at(place.name))
+  const top = shownPath(place, '')
+  const mayGo: MayGo = async (path, { kind }) => {
+    const below = path.slice(top.length + 1)
+    return below === '' || isInStage(below) || !isExcluded(placing, below, kind === 'directory')
+  }
+  return found && (await about(top, () => findStaying(place.parent, place.name, found, mayGo)))
 }
 
 /** The one step that replaces the old directory. */

@@ -41,6 +41,7 @@ export class CoordinatedOrder {
           life.status(name) === 'unknown' ? undefined : { status: life.status(name) === 'live' ? 'alive' : 'dead', address: name },
         live: () => life.live(),
         isSelected: (name) => node.checks.selects(order, name),
+        isNamed: () => false,
         goneForMs: () => 0,
       },
       supply: {

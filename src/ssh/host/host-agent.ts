@@ -10,8 +10,10 @@ import type { HostContext } from '../shared/host-context.ts'
 import { openLists, type ListWishes } from './host-lists.ts'
 import type { OrderLock } from './order-lock.ts'
 import { closePort, type SitePlace } from './peer-port.ts'
+import { readLastSwitch, type LastSwitch } from './last-switch.ts'
 import { openOwnEntrance } from '../shared/own-entrance.ts'
 import { addToReleaseLog, readReleaseLog, type ReleaseLog } from '../shared/release-log.ts'
+import { findRescueRoots } from '../shared/rescue-roots.ts'
 import { hookScript } from '../shared/safe-programs.ts'
 import { claimState } from '../shared/state-folder.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../shared/switch-time.ts'
@@ -35,6 +37,7 @@ export interface AgentWishes extends ListWishes {
 export interface KnownReleases {
   readonly releases: readonly ArchivedRelease[]
   readonly warnings: readonly string[]
+  readonly lastSwitch?: LastSwitch | undefined
 }
 
 interface Membership extends SitePlace {
@@ -45,7 +48,7 @@ interface Membership extends SitePlace {
 }
 
 /** The settings of this process's only agent. The hooks include those of earlier releases, because an undo runs them. */
-let prepared: AgentWishes & { readonly dataDirectory: string; readonly warnings: readonly string[] }
+let prepared: AgentWishes & { readonly dataDirectory: string; readonly otherUsers: readonly number[] }
 /** The limits of the hooks that this command has given. */
 let hookTimeoutsMs: ReleaseLog['hookTimeoutsMs']
 let releases: readonly ArchivedRelease[] = []
@@ -70,17 +73,18 @@ export async function prepareAgent(host: HostContext, wishes: AgentWishes): Prom
     hooks: { ...log?.hooks, ...wishes.hooks },
     hookTimeoutMs: Math.max(wishes.hookTimeoutMs, ...earlierTimeouts),
     dataDirectory: state.dataDirectory,
-    warnings: lists.warnings,
+    otherUsers: lists.otherUsers,
   }
   // On a first release, the log entry arrives before the destination exists, so it cannot be written yet. The operator may be gone by the
   // time it can, so the host writes the entries again when its process ends.
   host.atEnd(() => keepReleases(host, releases))
-  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [] }
+  const lastSwitch = wishes.releaseDest === undefined ? undefined : await readLastSwitch(wishes.releaseDest)
+  return { releases: log?.entries ?? [], warnings: log?.warnings ?? [], lastSwitch }
 }
 
 /** Starts the host's agent. If the host is alone at its site, the agent listens only on loopback. Errors: those of `startAgent`. */
 export async function startHostAgent(host: HostContext, { site, address = LOOPBACK, port, material, now }: Membership): Promise<void> {
-  const { name, dataDirectory, file, hooks, hookTimeoutMs, writerName, warnings } = prepared
+  const { name, dataDirectory, file, hooks, hookTimeoutMs, writerName, otherUsers, isCleaning } = prepared
   const clockOffsetMs = now - Date.now()
   const [{ entrance }] = await Promise.all([openOwnEntrance(dataDirectory, host.carry), closePort()])
   const agent = await startTemporaryAgent({
@@ -91,7 +95,11 @@ export async function startHostAgent(host: HostContext, { site, address = LOOPBA
       hook: Object.entries(hooks).map(([hook, command]) => `${hook}=${hookScript(command)}`),
       'hook-timeout': `${hookTimeoutMs}ms`,
     },
-    temporary: { material, host: { entrance, site, clockOffsetMs }, login: { writerName, warnings } },
+    temporary: {
+      material,
+      host: { entrance, site, clockOffsetMs },
+      login: { writerName, lists: { otherUsers, keepsNoList: isCleaning }, rescueRoots: await findRescueRoots(prepared.cacheFolder) },
+    },
     fileBytes: file?.bytes,
     version: host.version,
     onFatal: host.crash,
@@ -123,14 +131,14 @@ function settlingMs(): number {
 export async function lockReleases(
   _host: HostContext,
   command: string,
-): Promise<{ holder?: string; releases?: readonly ArchivedRelease[] }> {
+): Promise<{ holder?: string; releases?: readonly ArchivedRelease[]; lastSwitch?: LastSwitch | undefined }> {
   const { OrderLock } = await import('./order-lock.ts')
   orderLock ??= new OrderLock(prepared.releaseDest!, command)
   const holder = await orderLock.tryTake()
   if (holder !== undefined) return { holder }
   const log = await readReleaseLog(prepared.releaseDest!)
   prepared = { ...prepared, hooks: { ...log.hooks, ...prepared.hooks } }
-  return { releases: log.entries }
+  return { releases: log.entries, lastSwitch: await readLastSwitch(prepared.releaseDest!) }
 }
 
 export async function unlockReleases(_host: HostContext, _params: null): Promise<void> {

@@ -1,12 +1,14 @@
 /** The calls that a host's process answers. Each loads its code at its first use. Params and results are JSON. */
 import type * as MemberAgent from './host-agent.ts'
 import type * as HostCache from './host-cache.ts'
+import type * as HostLists from './host-lists.ts'
 import type { InstallCalls } from './install/install-calls.ts'
 import type * as PeerPort from './peer-port.ts'
 
 export interface HostCalls extends InstallCalls {
   'program.use': typeof HostCache.useProgram
   'program.serve': typeof HostCache.serveProgram
+  'lists.look': typeof HostLists.lookAtLists
   'port.open': typeof PeerPort.openPort
   'port.probe': typeof PeerPort.probePorts
   'agent.prepare': typeof MemberAgent.prepareAgent
@@ -20,6 +22,7 @@ export interface HostCalls extends InstallCalls {
 export const HOST_CALLS: { readonly [Name in keyof HostCalls]: () => Promise<HostCalls[Name]> } = {
   'program.use': async () => (await import('./host-cache.ts')).useProgram,
   'program.serve': async () => (await import('./host-cache.ts')).serveProgram,
+  'lists.look': async () => (await import('./host-lists.ts')).lookAtLists,
   'port.open': async () => (await import('./peer-port.ts')).openPort,
   'port.probe': async () => (await import('./peer-port.ts')).probePorts,
   'install.inspect': async () => (await import('./install/install-calls.ts')).inspectHost,

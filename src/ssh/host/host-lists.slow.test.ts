@@ -14,7 +14,7 @@ function makeHost(t: TestContext) {
   const dest = join(cacheFolder, 'site')
   fs.mkdirSync(dest)
   const begin = async (isCleaning = false) => {
-    const wishes = { name: 'web1', cacheFolder, isCleaning, tree: { dest, isDeleting: false } }
+    const wishes = { name: 'web1', cacheFolder, isCleaning, tree: { dest } }
     const state = await claimState(wishes)
     const lists = await openLists(state.dataDirectory, wishes)
     const record = join(state.dataDirectory, 'placed', recordNameOf(dest))
@@ -23,7 +23,7 @@ function makeHost(t: TestContext) {
       fs.utimesSync(record, at / 1000, at / 1000)
     }
     const end = (): Promise<void> => lists.close().finally(() => state.release())
-    return { warnings: lists.warnings, record, write, end, slot: join(state.dataDirectory, '..') }
+    return { otherUsers: lists.otherUsers, record, write, end, slot: join(state.dataDirectory, '..') }
   }
   return { cacheFolder, dest, begin, twin: `${machineName()}.${recordNameOf(dest)}` }
 }
@@ -43,19 +43,20 @@ test('two commands at a time have one list, which begins as the newest of any sl
   await first.end()
 })
 
-test("a user is warned of another user's list only while that is the newer one", async (t) => {
+test("a user is told of another user's list only while that is the newer one", async (t) => {
   const { cacheFolder, begin, twin } = makeHost(t)
   fs.mkdirSync(join(cacheFolder, 'polycast-lists-4711'))
   fs.writeFileSync(join(cacheFolder, 'polycast-lists-4711', twin), '')
   const first = await begin()
-  assert.match(first.warnings.join(), /the user 4711 has delivered to .*site, and keeps another list/)
+  assert.deepEqual(first.otherUsers, [4711])
   first.write('list')
   await first.end()
   const own = join(cacheFolder, `polycast-lists-${process.getuid!()}`)
   assert.deepEqual([fs.readdirSync(own), fs.statSync(own).mode & 0o777], [[twin], 0o711])
+  if (process.platform === 'linux') assert.equal(fs.statSync(join(own, twin)).mode & 0o7777, 0o1644)
   const second = await begin(true)
   await second.end()
-  assert.deepEqual([second.warnings, fs.existsSync(own)], [[], false])
+  assert.deepEqual([second.otherUsers, fs.existsSync(own)], [[], false])
 })
 
 test('other users are told of a list before it is written, since the agent may be killed, and not afterwards if it never was', async (t) => {

@@ -10,17 +10,18 @@ import { promisify } from 'node:util'
 import { errorCode } from '../../core/lib/unknown-values.ts'
 import { recordNameOf } from '../../outputs/delivered.ts'
 import { realPath } from '../../outputs/native-path.ts'
-import { KEPT_PREFIX, LISTS_PREFIX, MAX_KEPT_DAYS, otherListWarning } from '../shared/other-lists.ts'
+import { KEPT_PREFIX, LISTS_PREFIX, MAX_KEPT_DAYS } from '../shared/other-lists.ts'
 import { isPrivate, machineName } from '../shared/private-folder.ts'
 import { placesOf, type StateWishes } from '../shared/state-folder.ts'
 
 export interface ListWishes extends StateWishes {
-  /** The destination of a directory that is no release. `isDeleting`: the order removes old files without a list. */
-  readonly tree?: { readonly dest: string; readonly isDeleting: boolean } | undefined
+  /** The destination of a directory that is no release. */
+  readonly tree?: { readonly dest: string } | undefined
 }
 
 export interface HostLists {
-  readonly warnings: readonly string[]
+  /** The other users who have delivered to the destination since this one. */
+  readonly otherUsers: readonly number[]
   /** Call this once the agent has stopped. */
   close(): Promise<void>
 }
@@ -28,6 +29,11 @@ export interface HostLists {
 const CLEANUP_MS = 60_000
 const DAY_MS = 86_400_000
 const OWN_LISTS = `${LISTS_PREFIX}${process.getuid?.()}`
+
+/** Runs the script with which the direct way looks at the lists (operator/sending/overlap.ts), and returns its output. */
+export async function lookAtLists(_host: unknown, script: string): Promise<string> {
+  return (await promisify(execFile)('/bin/sh', ['-c', script], { timeout: CLEANUP_MS })).stdout
+}
 
 export async function openLists(dataDirectory: string, wishes: ListWishes): Promise<HostLists> {
   const { tree, file, cacheFolder, isCleaning } = wishes
@@ -37,7 +43,9 @@ export async function openLists(dataDirectory: string, wishes: ListWishes): Prom
   const shared = join(place, `${machineName()}.1`, 'data', 'placed')
   const slots = await slotsIn(placesOf(cacheFolder))
   await runScripts(slots, async (name) => /^stages\.\d+$/.test(name) && !isRunning(Number(name.replace('stages.', ''))))
-  const real = tree && (await realPath(tree.dest).catch(() => undefined))
+  // A place beside the destination holds only the bytes of one large file, and nobody looks for a list or its twin there.
+  const dest = (tree ?? (placesOf(cacheFolder).includes(place) ? file : undefined))?.dest
+  const real = dest === undefined ? undefined : await realPath(dest).catch(() => undefined)
   const newest = real === undefined ? undefined : await newestOf(slots.map((slot) => join(slot, 'data', 'placed', recordNameOf(real))))
   const sharing = async (): Promise<void> => {
     await fs.mkdir(shared, { recursive: true, mode: 0o700 })
@@ -53,15 +61,14 @@ export async function openLists(dataDirectory: string, wishes: ListWishes): Prom
     const name = recordNameOf(written)
     const writtenAt = await timeOf(join(shared, name))
     const isWritten = writtenAt >= begunAt
-    if (tree !== undefined) await announce(dirname(place), name, writtenAt).catch(() => undefined)
+    if (dest !== undefined) await announce(dirname(place), name, writtenAt).catch(() => undefined)
     // A script that is newer than this command belongs to a delivery that has come after it.
     const keptFrom = (one: string): number => (isWritten && one === KEPT_PREFIX + name ? begunAt : begunAt - MAX_KEPT_DAYS * DAY_MS)
     await runScripts(slots, async (one, path) => one.startsWith(KEPT_PREFIX) && (isCleaning || (await timeOf(path)) < keptFrom(one)))
     if (isCleaning) for (const one of placesOf(cacheFolder)) await withdraw(dirname(one)).catch(() => undefined)
   }
-  if (real === undefined || tree?.isDeleting === true) return { warnings: [], close }
-  const users = await usersSince(newest?.at ?? -Infinity, placesOf(cacheFolder).map(dirname), recordNameOf(real))
-  return { warnings: users.map((uid) => otherListWarning(uid, real)), close }
+  if (real === undefined) return { otherUsers: [], close }
+  return { otherUsers: await usersSince(newest?.at ?? -Infinity, placesOf(cacheFolder).map(dirname), recordNameOf(real)), close }
 }
 
 /** This machine's slots in those of the places that are private. */
@@ -125,6 +132,7 @@ async function announce(base: string, name: string, at: number): Promise<void> {
   if (at === -Infinity) return fs.rm(twin, { force: true })
   await fs.writeFile(twin, '')
   await fs.utimes(twin, at / 1000, at / 1000)
+  await fs.chmod(twin, 0o1644)
 }
 
 async function withdraw(base: string): Promise<void> {

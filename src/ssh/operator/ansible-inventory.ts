@@ -68,7 +68,7 @@ export class Inventory {
     return this.groups.get('all')!.has(host)
   }
 
-  /** The logins of these hosts. Errors: usage. */
+  /** The logins of these hosts. `note` gets the possible causes of a failed login. Errors: usage, inventory-ignored. */
   async loginsOf(names: readonly string[], flags: LoginFlags, note: (sentence: string) => void): Promise<ListedHost[]> {
     const hosts = names.map((name) => ({
       name,
@@ -87,7 +87,7 @@ export class Inventory {
       }),
       this.#source && wanted.size > 0 ? evaluate(this.#source, wanted) : undefined,
     ])
-    const notes = new Set(this.hosts.length === 0 ? ['Ansible would find no hosts in this inventory.'] : [])
+    const notes = new Set<string>()
     const logins = hosts.map((host) => {
       const variables = { ...host.variables, ...values?.get(host.name) }
       return loginOf({ ...host, variables }, configured, flags, (sentence) => notes.add(sentence))

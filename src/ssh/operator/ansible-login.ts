@@ -1,16 +1,18 @@
 /**
  * Turns a host's variables into the login that Ansible's ssh plugin would make. All values that choose the machine or the user apply, or
- * are an error. The others get a note: many inventories have `-tt` or `StrictHostKeyChecking=no`, which would break or weaken a session.
+ * are an error. The others are named if a login fails: many inventories have `-tt` or `StrictHostKeyChecking=no`, which
+ * would break or weaken a session.
  */
 import { parseArgs } from 'node:util'
 import { fail } from '../../agent/base/errors.ts'
+import { allows, type Allowing } from '../../core/lib/hazards/hazard-table.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import type { ListedHost } from '../shared/host-list.ts'
 
 export type Variables = Readonly<Record<string, unknown>>
 
 /** The command's own flags, which win over Ansible's configuration. */
-export interface LoginFlags {
+export interface LoginFlags extends Allowing {
   readonly sshCommand?: string
   readonly sudo?: boolean
   readonly sudoUser?: string
@@ -47,7 +49,7 @@ export function unevaluated(variables: Variables): string[] {
     .filter((name) => needsAnsible(variables[name]))
 }
 
-/** `configured` are the settings of ansible.cfg, as variables. Errors: usage. */
+/** `configured` are the settings of ansible.cfg, as variables. Errors: usage, inventory-ignored. */
 export function loginOf(
   { name, where, variables: own }: { name: string; where: string; variables: Variables },
   configured: Variables,
@@ -90,6 +92,9 @@ export function loginOf(
     if (value !== undefined) first.push({ key: setting, value: `"${value}"` })
     return undefined
   })
+  const isRoot = (user ?? /\s-l ?(\S+)/.exec(sshCommand)?.[1] ?? valueOf(NAMES.user)) === 'root'
+  if (needsSudo(variables, isRoot) && flags.sudo !== true && flags.sudoUser === undefined && !allows(flags, 'inventory-ignored'))
+    throw fail('inventory-ignored', { where, variable: 'ansible_become', variant: 'become' })
   noteUnused(variables, flags, note)
   const host = valueOf(NAMES.host) ?? name
   const place = port === undefined ? host : `${host.includes(':') ? `[${host}]` : host}:${port}`
@@ -139,7 +144,11 @@ function noteUnused(variables: Variables, flags: LoginFlags, note: (sentence: st
   const password = setOne(['ansible_ssh_password', 'ansible_ssh_pass', 'ansible_password'], variables)
   if (password !== undefined && flags.askPassword !== true && flags.passwordFile === undefined)
     note(`${password} has no effect here; see --ask-password and --password-file.`)
+}
+
+/** Whether Ansible would change its user after the login. */
+function needsSudo(variables: Variables, isRoot: boolean): boolean {
   const become = variables['ansible_become'] ?? false
-  if (flags.sudo !== true && flags.sudoUser === undefined && !/^(?:false|f|no|n|off|0)$/i.test(textOf(become) ?? JSON.stringify(become)))
-    note('ansible_become has no effect here, so the login user writes the files; see --sudo and --sudo-user.')
+  if (/^(?:false|f|no|n|off|0)$/i.test(textOf(become) ?? JSON.stringify(become))) return false
+  return !isRoot || (textOf(variables['ansible_become_user']) ?? 'root') !== 'root'
 }

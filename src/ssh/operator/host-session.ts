@@ -19,6 +19,7 @@ export function startSession(shell: RemoteShell, program: string, version: strin
 const text = z.string().max(64 * 1024)
 const texts = z.array(text).max(4096)
 const address = z.string().refine((one) => isIP(one) !== 0)
+const lastSwitch = z.object({ id: text, hook: text.optional() }).optional()
 /** A call without a result. The operator reads nothing of it. */
 const nothing = z.unknown()
 
@@ -32,6 +33,7 @@ const portPlace = z.object({
 const HOST_ANSWERS: Answers<HostCalls> = {
   'program.use': nothing,
   'program.serve': portPlace,
+  'lists.look': text,
   'port.open': portPlace,
   'port.probe': z.array(address.nullable()),
   'install.inspect': z.object({
@@ -47,10 +49,10 @@ const HOST_ANSWERS: Answers<HostCalls> = {
   'install.members': z.array(z.looseObject({ name: text, address: text, status: text, tags: z.record(text, text) })),
   'install.token': z.looseObject({ token: text }),
   // Each entry is checked by itself, so that a host with one entry of a later version can still take part.
-  'agent.prepare': z.object({ releases: z.array(z.unknown()), warnings: texts }),
+  'agent.prepare': z.object({ releases: z.array(z.unknown()), warnings: texts, lastSwitch }),
   'agent.start': nothing,
   'agent.settle': nothing,
-  'releases.lock': z.object({ holder: z.string().max(256).optional(), releases: z.array(z.unknown()).optional() }),
+  'releases.lock': z.object({ holder: z.string().max(256).optional(), releases: z.array(z.unknown()).optional(), lastSwitch }),
   'releases.unlock': nothing,
   'releases.keep': nothing,
 }

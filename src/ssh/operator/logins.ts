@@ -43,6 +43,8 @@ export interface LoginSettings extends Purpose {
   readonly sudo?: SudoSettings | undefined
   /** The folder of `--ssh-cache`. */
   readonly cacheFolder?: string | undefined
+  /** Called when a host is given up. */
+  readonly onFailedLogin?: () => void
 }
 
 /** How long hosts that are ready wait for the next one. Slow logins lie further apart, so the time grows with the slowest so far. */
@@ -87,7 +89,10 @@ export class Logins {
         return shell
       } catch (error) {
         const isDropped = isPolycastError(error, 'ssh-failed') && error.params['variant'] === 'dropped'
-        if (!isDropped || tries === MAX_TRIES || loneTries === MAX_LONE_TRIES) throw error
+        if (!isDropped || tries === MAX_TRIES || loneTries === MAX_LONE_TRIES) {
+          if (isPolycastError(error, 'ssh-failed')) this.#settings.onFailedLogin?.()
+          throw error
+        }
         this.#atOnce = Math.max(1, this.#atOnce / 2)
         await pause(awakeClock, backoffMs(RETRY, tries, { float: Math.random }), signal)
       }

@@ -1,6 +1,8 @@
 /**
- * Each user of a host has a private list of the files that it has delivered to a directory. Old files stay when two users take turns, as
- * a login and its `--sudo` do. So each list has an empty twin that other users can find by its name, and whose time is the list's.
+ * Each user of a host has a private list of the files that it has delivered to a directory. Old files would stay when two users take
+ * turns, as a login and its `--sudo` do. So each list has an empty twin, which other users can find by its name. It has the list's time.
+ * Both have the sticky bit, which keeps systemd-tmpfiles from removing them.
+ * The twin of a single file's list serves only to find overlapping deploys.
  *
  *     BASE/polycast-lists-UID/MACHINE.NAME     beside the folder of the state; other users may enter the folder, but not list it
  */
@@ -10,8 +12,3 @@ export const LISTS_PREFIX = 'polycast-lists-'
 export const KEPT_PREFIX = 'kept.'
 /** Kept stages that nobody has resumed for this long are removed by the login's next delivery, whatever its destination. */
 export const MAX_KEPT_DAYS = 7
-
-export function otherListWarning(uid: number, path: string): string {
-  const user = uid === 0 ? 'root, as with --sudo,' : `the user ${uid}`
-  return `Since this login's last delivery, ${user} has delivered to ${path}, and keeps another list of delivered files. Old files that only that list has stay, unless you give --delete.`
-}

@@ -26,7 +26,8 @@ const GROUP_LOG = /^\.polycast-orders-(\d+)\.group\.json$/
 /** The most logins whose entries are read, and the largest file of one. The entries must fit into one message to the operator. */
 const MAX_LOGINS = 256
 const MAX_GROUP_LOG_BYTES = 2 * 1024 * 1024
-const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
+/** Another user may have put a link or a pipe in the place of a file. */
+export const READ_FLAGS: number = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK
 
 export interface ReleaseLog {
   readonly entries: readonly ArchivedRelease[]
@@ -56,7 +57,7 @@ export async function readReleaseLog(dest: string): Promise<Omit<FoundLog, 'path
  * Runs `work` with a path to the destination that no other user can redirect, because root holds the directory open. Undefined if root
  * cannot open it, or may not follow its link. The delivery itself reports that.
  */
-async function inDestination<T>(dest: string, work: (held: string) => Promise<T>): Promise<T | undefined> {
+export async function inDestination<T>(dest: string, work: (held: string) => Promise<T>): Promise<T | undefined> {
   if (!isGuarded(dest)) return work(dest)
   const directory = await openTrusted(resolve(dest)).catch(() => undefined)
   return directory && work(directory.textAt('')).finally(() => directory.close())

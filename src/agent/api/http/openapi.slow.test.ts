@@ -137,7 +137,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
   async pauseDelivery(api, { source }) {
     // The selector names a member that never joins, which keeps the delivery running.
     const body = { source, selector: 'name=n9', timeoutMs: 60_000, dest: 'app', release: true, batch: '1', id: 'r-1' }
-    await api.ask('POST', '/v1/deliveries?reply=start', { body })
+    await api.ask('POST', '/v1/deliveries?reply=start', { body: { ...body, allow: ['selector-unmatched'] } })
     return [await api.ask('POST', '/v1/deliveries/r-1/pause'), await api.ask('POST', '/v1/deliveries/d-1/pause')]
   },
   resumeDelivery: async (api) => [await api.ask('POST', '/v1/deliveries/r-1/resume'), await api.ask('POST', '/v1/deliveries/none/resume')],

@@ -1,7 +1,7 @@
 /** The three ways to answer a running order: with a stream of events, with its final result alone, or as soon as it has begun. */
 import { z } from 'zod'
 import { onAbort } from '../../base/waiting.ts'
-import { deserialiseError, fail } from '../../base/errors.ts'
+import { asPolycastError, deserialiseError, fail, serialiseError } from '../../base/errors.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { isMadeId } from '../../deliveries/orders/ids.ts'
 import { EventStream } from './event-stream.ts'
@@ -27,17 +27,53 @@ export interface Following<Event extends { event: string }, Info> {
   follow(listener: (event: Event) => void): () => void
 }
 
-/** A delivery as a repeated order sees it. If the user chose its id and it still runs, a warning says that no new one began. */
-export function joined(delivery: Following<DeliveryEvent, DeliveryInfo>): Following<DeliveryEvent, DeliveryInfo> {
-  const { id, endedAt } = delivery.info()
-  if (isMadeId(id) || endedAt !== undefined) return delivery
-  const warning = `This order has joined the delivery ${id}, which was already running. To send a changed source, use another id.`
-  const warned = (info: DeliveryInfo): DeliveryInfo => ({ ...info, warnings: [...(info.warnings ?? []), warning] })
-  return {
-    info: () => warned(delivery.info()),
-    follow: (listener) =>
-      delivery.follow((event) => listener('delivery' in event ? { ...event, delivery: warned(event.delivery) } : event)),
+/**
+ * A delivery as a repeated order sees it. If the user chose its id, `check` may refuse the order. That needs the delivery's content, so
+ * while the source is still being read the check is put off, and holds back the event `done`. A client that detaches gets no such event,
+ * so it waits for the content, and gets the error of a delivery that has failed.
+ */
+export async function joined(
+  { query, closed }: RouteRequest<ReplyQuery, unknown>,
+  delivery: Following<DeliveryEvent, DeliveryInfo>,
+  check: (info: DeliveryInfo) => Promise<void>,
+): Promise<Following<DeliveryEvent, DeliveryInfo>> {
+  if (isMadeId(delivery.info().id)) return delivery
+  if (query.reply === 'start') await untilContentKnown(delivery, closed)
+  const info = delivery.info()
+  if (isContentKnown(info)) {
+    await check(info)
+    if (query.reply === 'start' && info.endedAt !== undefined && info.error !== undefined) throw deserialiseError(info.error)
+    return delivery
   }
+  const checked = (event: Extract<DeliveryEvent, { event: 'done' }>): Promise<DeliveryEvent> =>
+    check(event.delivery).then(
+      () => event,
+      (error: unknown) => ({ ...event, event: 'error', error: serialiseError(asPolycastError(error)) }),
+    )
+  return {
+    info: () => delivery.info(),
+    follow: (listener) => delivery.follow((event) => (event.event === 'done' ? void checked(event).then(listener) : listener(event))),
+  }
+}
+
+function isContentKnown({ contentId, endedAt }: DeliveryInfo): boolean {
+  return contentId !== undefined || endedAt !== undefined
+}
+
+/** Resolves when the delivery has read its source, or has ended. Errors: cancelled, and that of a delivery which stops before. */
+async function untilContentKnown(delivery: Following<DeliveryEvent, DeliveryInfo>, closed: AbortSignal): Promise<void> {
+  if (isContentKnown(delivery.info())) return
+  const cleanups: (() => void)[] = []
+  await new Promise<void>((resolve, reject) => {
+    const hear = (event: DeliveryEvent): void => {
+      if (isContentKnown(delivery.info()) || event.event === 'done') resolve()
+      else if (event.event === 'error') reject(deserialiseError(event.error))
+    }
+    cleanups.push(
+      onAbort(closed, () => reject(fail('cancelled', { reason: 'the client has left' }))),
+      delivery.follow(hear),
+    )
+  }).finally(() => cleanups.forEach((clean) => clean()))
 }
 
 /** Answers with the order as the client wants it; `onClose` is called when the client went away before the end. */

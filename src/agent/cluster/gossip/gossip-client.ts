@@ -369,7 +369,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       throw fail('bad-request', { reason: `names that begin with ${RESERVED_PREFIX} are Polycast's own` })
     if (options.to !== undefined) return this.#reported.send(name, payload, options.to, options)
     const report = await this.#sendToAll(name, payload, options)
-    return report === undefined ? undefined : this.#reported.complete(name, report, options.reportMs)
+    return report === undefined ? undefined : this.#reported.complete(name, report, options)
   }
 
   async #sendToAll(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {

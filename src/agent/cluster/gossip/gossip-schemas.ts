@@ -58,7 +58,7 @@ export const memberOutcome = z.object({
       'stopped',
     ])
     .describe(
-      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name; stopped: only with `requireAll`',
+      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name; stopped: it is expected back',
     ),
   reason: optional(text.describe('how it failed')),
   exitCode: optional(z.int().describe('of the handler that failed')),

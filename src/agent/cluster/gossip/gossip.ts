@@ -54,9 +54,9 @@ export interface EventOptions {
   readonly wantsReport?: boolean
   /** Send it only to these members. There is then always a report of which ones got it. */
   readonly to?: Selector
-  /** How long a report waits for handlers to end, ms; 5 s by default. */
+  /** How long a report waits for handlers to end, ms; by default 10 minutes. */
   readonly reportMs?: number
-  /** With `to`: members that are away get the event if they are back within `reportMs`, and stopped ones count as missing. */
+  /** With true and `to`, members that are away get the event if they are back in time. With false, stopped ones are left out. */
   readonly requiresAll?: boolean
 }
 

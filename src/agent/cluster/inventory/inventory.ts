@@ -11,7 +11,7 @@ import type { Node } from '../node/node.ts'
 import { COPIES } from '../records/replicas.ts'
 import { entryOf, nameOf, subjectOf, type InventoryEntry } from './inventory-records.ts'
 
-interface Parts extends Pick<Node, 'calls' | 'records' | 'clock' | 'isSecured'> {
+interface Parts extends Pick<Node, 'calls' | 'records' | 'clock' | 'isSecured' | 'isTemporary'> {
   /** The time since a name was last revoked, ms. */
   readonly revokedForMs: (name: string) => number | undefined
 }
@@ -49,14 +49,13 @@ export class Inventory {
     return names.flatMap((name) => this.#machineOf(name, listed.get(name), entries.get(name)) ?? [])
   }
 
-  /**
-   * The machines that gossip has forgotten, as dead members. Unless `isNeeded`, there are none if the inventory cannot be read.
-   * Errors: not-secured, member-unreachable.
-   */
-  async unlisted(isNeeded: boolean): Promise<Member[]> {
-    if (isNeeded && !this.#parts.isSecured) throw fail('not-secured', {})
-    const machines = await this.machines().catch((error: unknown) => (isNeeded ? Promise.reject(error) : []))
-    return machines.filter(({ status }) => status === 'absent').map(asDeadMember)
+  /** The machines that gossip has forgotten, as dead members. Errors: member-unreachable. */
+  async unlisted(): Promise<Member[]> {
+    const { calls } = this.#parts
+    const entries = await this.#entries()
+    // `calls.member` would also find a machine that gossip has forgotten lately.
+    for (const { name } of [calls.self, ...calls.others()]) entries.delete(name)
+    return [...entries].flatMap(([name, entry]) => this.#machineOf(name, undefined, entry) ?? []).map(asDeadMember)
   }
 
   /** Whether this node holds the whole inventory, so that reading it costs no call. With up to three seeds, each has all records. */
@@ -82,8 +81,8 @@ export class Inventory {
   }
 
   async #entries(): Promise<Map<string, InventoryEntry>> {
-    const { calls, records, isSecured } = this.#parts
-    if (!isSecured || isLimited(calls.self)) return new Map()
+    const { calls, records, isSecured, isTemporary } = this.#parts
+    if (!isSecured || isTemporary === true || isLimited(calls.self)) return new Map()
     const replicas = records.replicas.all()
     if (this.isHere) return new Map([...records.subjects('inventory')].map((subject) => [nameOf(subject), entryOf(records.held(subject))]))
     const { subjects, from } = await records.list('inventory')

@@ -54,6 +54,10 @@ const FEATURES = {
   'upgrade-audit': 8,
   /** It answers `content.rates`. */
   'connection-rates': 8,
+  /** It reads an order's `typedSource`, and refuses a plan that meets a hazard, such as an empty source. */
+  'plan-hazards': 9,
+  /** It keeps the excluded paths of a directory that it is to replace. Older agents would remove them. */
+  'replace-spares': 9,
 } as const
 
 /** An ability that older agents lack. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { isPolycastError } from '../../base/errors.ts'
 import type { Member } from './member.ts'
-import { isReceiver, matches, namesOf, parseSelector } from './selector.ts'
+import { isReceiver, matches, namesOf, parseSelector, refuseOperators } from './selector.ts'
 
 function member(name: string, tags: Record<string, string>): Member {
   return { name, address: '127.0.0.1', gossipPort: 1, swarmPort: 2, status: 'alive', tags, incarnation: 1, protocol: 0, isSeed: false }
@@ -55,4 +55,11 @@ test('a syntax error gives its position', () => {
       `${text} at ${position}`,
     )
   }
+})
+
+test('a pattern or a negation is invalid, unless a member has that very tag', () => {
+  const members = [WEB_EU, member('n4', { role: 'a|b' })]
+  for (const text of ['role=web*', 'name=n?', 'role=web|db', 'role=web;db', 'name=n[1-3]', 'role=!db', 'role=~web', 'role!=db'])
+    assert.throws(() => refuseOperators(parseSelector(text), members), { code: 'selector-invalid' }, text)
+  for (const text of ['all', 'role=a|b', 'role=later']) refuseOperators(parseSelector(text), members)
 })

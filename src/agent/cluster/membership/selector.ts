@@ -7,6 +7,7 @@
  * Terms with different keys must all hold; terms with the same key are alternatives: `role=web,zone=eu,zone=us` means the
  * web members of both zones. The key `name` is the member's name, every other key one of its tags.
  */
+import { allows, type Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import { fail } from '../../base/errors.ts'
 import type { Member } from './member.ts'
 
@@ -20,8 +21,10 @@ export interface Selector {
 /** The maximum length of a selector, which leaves room for 5,000 names of 46 characters. */
 export const MAX_SELECTOR_CHARACTERS: number = 256 * 1024
 /** The most names, and the most characters of a selector, that a message shows. */
-const MAX_SHOWN_NAMES = 20
+export const MAX_SHOWN_NAMES = 20
 const MAX_SHOWN_CHARACTERS = 1000
+/** The signs of a wildcard, a regular expression, a list or a negated value. */
+const PATTERN = /[*?|;&{[]|(?<==)[!~^]/
 
 /** Parses a selector. Errors: selector-invalid. */
 export function parseSelector(text: string): Selector {
@@ -48,10 +51,35 @@ export function parseSelector(text: string): Selector {
   return { text, terms }
 }
 
-/** Refuses `key!=value`, which would be read as a tag that no member has. Recorded orders may still have one. Errors: selector-invalid. */
-export function refuseNegation({ text, terms }: Selector, members: readonly Pick<Member, 'tags'>[]): void {
+/**
+ * Refuses `key!=value` and patterns, which would be read as tags that no member has. A standing order would wait for such a member for
+ * ever. Recorded orders may still have one. Errors: selector-invalid.
+ */
+export function refuseOperators({ text, terms }: Selector, members: readonly Pick<Member, 'name' | 'tags'>[]): void {
   const key = [...terms.keys()].find((one) => one.endsWith('!') && members.every(({ tags }) => tags[one] === undefined))
   if (key !== undefined) throw invalid(text, text.indexOf(key) + key.length - 1, 'there is no "!=", so name the members that are meant')
+  const pattern = PATTERN.test(text) ? unmatchedTerms({ text, terms }, members).find((term) => PATTERN.test(term)) : undefined
+  if (pattern !== undefined)
+    throw invalid(text, text.indexOf(pattern) + pattern.search(PATTERN), 'there are no patterns, so repeat the tag for each value')
+}
+
+/** The terms, as `key=value`, that none of these machines has. */
+export function unmatchedTerms({ terms }: Selector, machines: readonly Pick<Member, 'name' | 'tags'>[]): string[] {
+  return [...terms].flatMap(([key, values]) => {
+    const held = new Set(machines.map(({ name, tags }) => (key === 'name' ? name : tags[key])))
+    return [...values].flatMap((value) => (held.has(value) ? [] : `${key}=${value}`))
+  })
+}
+
+/** Refuses a term that no machine has, because a slip in one of several would leave machines out unseen. Errors: selector-unmatched. */
+export function refuseUnmatched(selector: Selector, members: readonly Member[], given: Allowing): void {
+  const unmatched = allows(given, 'selector-unmatched') ? [] : unmatchedTerms(selector, members.filter(isExpected))
+  if (unmatched.length > 0) throw fail('selector-unmatched', { terms: listOf(unmatched) })
+}
+
+/** Whether a member is there, or is expected back. One that has retired is not. */
+export function isExpected({ status, isStopped }: Member): boolean {
+  return status !== 'left' || isStopped === true
 }
 
 /** Whether the selector matches this member, regardless of whether the member is alive. */
@@ -64,13 +92,30 @@ export function matches(selector: Selector, member: Pick<Member, 'name' | 'tags'
 }
 
 /**
- * Whether a delivery that `sender` orders is meant for this member. The sender already has the content, so it is a receiver only if the
- * selector names it or the order asks for that (`isHereToo`). A member without a swarm port is a plain Serf agent, and cannot receive
- * deliveries.
+ * Whether a delivery that `sender` orders is meant for this member. The sender is a receiver only if the selector names it or the order's
+ * record says so (`isHereToo`). A member without a swarm port is a plain Serf agent, and cannot receive deliveries.
  */
 export function isReceiver(selector: Selector, member: Member, sender: string, isHereToo: boolean = false): boolean {
   if (member.name === sender && !isHereToo && selector.terms.get('name')?.has(sender) !== true) return false
   return member.swarmPort > 0 && member.isSenderOnly !== true && matches(selector, member)
+}
+
+/** The fields of a `send` that decide about the machine at which it is given. */
+interface HereWishes {
+  readonly selector: string
+  readonly here?: boolean
+  readonly dest?: string
+  readonly uploaded?: object
+  readonly asImage?: object
+  readonly asProgram?: object
+}
+
+/**
+ * Whether the machine at which an order is given is a receiver, if the selector matches it. `all` without a destination means that the
+ * others get a copy of something that this machine has, or can fetch.
+ */
+export function isHereOf({ here, selector, dest = '', uploaded, asImage, asProgram }: HereWishes): boolean {
+  return here ?? (selector !== 'all' || dest !== '' || (uploaded ?? asImage ?? asProgram) !== undefined)
 }
 
 /** Returns the names that a selector lists explicitly. A member that is named is awaited even if it has not joined yet. */
@@ -85,14 +130,22 @@ export function stoppedOf(selector: Selector, members: readonly Member[]): strin
 
 /** The error for a selector that matches no live member. It names the stopped ones. */
 export function noLiveMember(selector: Selector, members: readonly Member[], variant?: 'only-here'): Error {
-  const { text } = selector
-  const stopped = stoppedOf(selector, members).toSorted()
-  const others = stopped.length > MAX_SHOWN_NAMES ? ' and others' : ''
+  const stopped = stoppedOf(selector, members)
   return fail('selector-empty', {
-    selector: text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)}…` : text,
+    selector: shownSelector(selector),
     ...(variant && { variant }),
-    ...(stopped.length > 0 && { stopped: `; these are stopped: ${stopped.slice(0, MAX_SHOWN_NAMES).join(', ')}${others}` }),
+    ...(stopped.length > 0 && { stopped: `; these are stopped: ${listOf(stopped)}` }),
   })
+}
+
+/** The selector's text, cut to a length that fits a message. */
+export function shownSelector({ text }: Selector): string {
+  return text.length > MAX_SHOWN_CHARACTERS ? `${text.slice(0, MAX_SHOWN_CHARACTERS)}…` : text
+}
+
+/** The first names or terms, sorted, for a message. */
+export function listOf(names: readonly string[]): string {
+  return names.toSorted().slice(0, MAX_SHOWN_NAMES).join(', ') + (names.length > MAX_SHOWN_NAMES ? ' and others' : '')
 }
 
 function invalid(selector: string, position: number, reason: string): Error {

@@ -7,9 +7,10 @@
  */
 import type { Clock } from '../../base/time/clock.ts'
 import { OutdatedMembers } from '../calls/compat/unknown-calls.ts'
-import type { Calls } from '../calls/member-calls.ts'
+import { isLive, type Calls } from '../calls/member-calls.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import type { Member } from '../membership/member.ts'
+import { isExpected } from '../membership/selector.ts'
 import { bucketOf } from './record-store.ts'
 
 export const COPIES = 3
@@ -78,6 +79,14 @@ export class Replicas {
     return replicas
   }
 
+  /** The machines that are down and would be replicas otherwise, if they are enough to have all copies of a subject. */
+  lost(): string[] {
+    const calls = this.#calls
+    const expected = [calls.self, ...calls.others()].filter((member) => isExpected(member) && member.swarmPort > 0)
+    const down = this.#poolOf(expected).flatMap((member) => (isLive(member) ? [] : member.name))
+    return down.length < COPIES ? [] : down
+  }
+
   /** A member has changed. It may have been upgraded, too. */
   changed(name: string): void {
     this.unable.delete(name)
@@ -99,12 +108,16 @@ export class Replicas {
     const isAble = ({ name, swarmPort }: Member): boolean =>
       swarmPort > 0 && !this.unable.has(name) && (isLearning || calls.agentVersion(name) !== undefined)
     const able = [...(this.unable.has(calls.selfName) ? [] : [calls.self]), ...calls.live().filter(isAble)]
+    this.#pool = { members: this.#poolOf(able), byBucket: new Map(), madeAt: now }
+    return this.#pool
+  }
+
+  #poolOf(able: readonly Member[]): Member[] {
     const members = able.filter(({ isSeed }) => isSeed)
     if (this.#hasStandIns && members.length < COPIES) {
       const others = able.filter(({ isSeed }) => !isSeed)
       members.push(...rendezvousOrder(others, 'records').slice(0, COPIES - members.length))
     }
-    this.#pool = { members, byBucket: new Map(), madeAt: now }
-    return this.#pool
+    return members
   }
 }

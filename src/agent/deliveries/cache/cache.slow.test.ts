@@ -53,7 +53,7 @@ test('a large file is read once, and each later request only checks its version'
 })
 
 test('a file is shared even if its server supports no ranges and gives only a date', async (t) => {
-  const bed = await bedOf(t, serve({ bytes: LARGE, knowsRange: false, lastModified: new Date(0) }))
+  const bed = await bedOf(t, serve({ bytes: LARGE, knowsRange: false, lastModified: new Date('2020-01-02T03:04:05Z') }))
   for (let time = 0; time < 2; time++) assertGot(await bed.get(), LARGE)
   assert.equal(bed.given['disk'], LARGE.length)
 })
@@ -78,8 +78,16 @@ test('when a file is replaced by one of the same length and date, its first byte
   assert.equal(bed.given['disk'], OTHER.length)
 })
 
+test('a file with a fixed date is not shared, since a new build may differ only after its first bytes', async (t) => {
+  const bytes = Buffer.from(LARGE)
+  const bed = await bedOf(t, serve({ bytes, lastModified: new Date(1000) }))
+  assertGot(await bed.get(), bytes)
+  bytes[bytes.length - 1]! ^= 1
+  assertGot(await bed.get(), bytes)
+})
+
 test('a file that changed within the current second is read after that second, since it could change under the same ETag', async (t) => {
-  const now = new Date(0)
+  const now = new Date('2020-01-02T03:04:05Z')
   let bytes = LARGE
   const bed = await bedOf(t, (...given) => serve({ ...FILE, bytes, lastModified: now, headers: { date: now.toUTCString() } })(...given))
   const waits: number[] = []
@@ -305,7 +313,7 @@ test('a request that comes back to its agent is refused', async (t) => {
 })
 
 test('a download resumes at a server with weak ETags, and at one without ranges', async (t) => {
-  const [start, lastModified] = [MAX_NEAR_BYTES + 1, new Date(0)]
+  const [start, lastModified] = [MAX_NEAR_BYTES + 1, new Date('2020-01-02T03:04:05Z')]
   const range = { range: `bytes=${start}-` }
   assertGot(await (await bedOf(t, serve({ ...FILE, etag: 'W/"1"', lastModified }))).get(range), LARGE.subarray(start), 206)
   assertGot(await (await bedOf(t, serve({ bytes: LARGE, knowsRange: false, lastModified }))).get(range), LARGE)

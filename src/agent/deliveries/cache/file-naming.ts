@@ -3,14 +3,14 @@
  *
  * The name holds all that tells two answers apart: the URL, the version, the first bytes, the headers that the answer varies by, and the
  * credentials. Each client's own request gives the facts, so no client gets a file that the upstream would refuse it. The first bytes count
- * because servers make ETags of date and length, and builds with fixed dates keep both.
+ * because servers make ETags of date and length, and a new build may keep both. If the date is recognisably fixed, the file is not shared.
  */
 import { hash } from 'node:crypto'
 import { slowHash } from '../../base/keys/slow-hash.ts'
 import { remember } from '../../base/remember.ts'
 import { versionName } from '../contents/digest.ts'
 import { unsignedUrl } from '../contents/source-key.ts'
-import { identify, rangeOf, versionText } from '../../transfer/sources/http-identity.ts'
+import { identify, rangeOf, restsOnFixedDate, versionText } from '../../transfer/sources/http-identity.ts'
 import { readUpTo } from '../../transfer/sources/read-up-to.ts'
 import type { Validator } from '../../transfer/sources/source.ts'
 import { credentialsOf, isCredential, mayBeStored, namesIn, variantOf, type RequestHeaders } from './cache-headers.ts'
@@ -52,7 +52,7 @@ export class FileNaming {
     const varied = namesIn(headers.vary)
     if ((status !== 200 && status !== 206) || !(totalBytes > MAX_SMALL_BYTES) || version === undefined || coding !== undefined)
       return undefined
-    if (!mayBeStored(headers)) return undefined
+    if (!mayBeStored(headers) || restsOnFixedDate(identity)) return undefined
     if (status === 206 && !holdsFirstBytes(headers)) return undefined
     const first = hash('sha256', (await readUpTo(bodyOf(answer), MAX_SMALL_BYTES)).subarray(0, MAX_SMALL_BYTES))
     const isForAll = FOR_ALL.some((one) => directives.includes(one)) && !varied.some(isCredential)

@@ -7,9 +7,7 @@ import { optional, text } from '../../base/api-fields.ts'
 
 const MAX_COPIES = 100
 
-export const nameCondition = text
-  .max(100)
-  .describe('only if the name stands for this content now; none: only if it does not exist. Exact only with etcd')
+export const nameCondition = text.max(100).describe('only if the name stands for this content now; none: only if it does not exist')
 
 /** A name and the content that it stands for. */
 export type NameInfo = Inferred<typeof nameInfo>

@@ -9,7 +9,7 @@ import type { Node } from '../../cluster/node/node.ts'
 import type { Contents } from '../contents/contents.ts'
 
 export interface CatalogParts {
-  readonly node: Pick<Node, 'records' | 'calls' | 'time'> & Pick<Contents, 'pins'>
+  readonly node: Pick<Node, 'records' | 'calls' | 'time' | 'clock' | 'closing'> & Pick<Contents, 'pins'>
   readonly clock: Clock
   /** Set if the names are kept in etcd. */
   readonly decisions: Decisions | undefined

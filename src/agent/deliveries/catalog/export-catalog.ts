@@ -15,6 +15,11 @@ export type Listed = Map<string, (FileRecord & Pick<VersionedRecord, 'isPinned'>
 /** Everything that can fail does so before the first line. Errors: seed-needed, overloaded, as `listKind`. */
 export async function exportCatalog(parts: CatalogParts): Promise<Iterable<string>> {
   mustBeSeed(parts, 'export the catalog')
+  const lost = parts.node.records.replicas.lost()
+  if (lost.length > 0) {
+    const reason = `${lost.join(', ')} are down, and may have the only copies of some records. Start one, or run polycast forget NAME`
+    throw fail('keepers-unreachable', { reason })
+  }
   const end: ExportEnd = { records: 0, exported: { name: 0, source: 0, delivery: 0 }, running: 0 }
   const listed: Listed[] = []
   for (const kind of EXPORTED_KINDS) {

@@ -6,10 +6,13 @@ import type { NameChange, NameInfo, NameOrder } from './catalog-api.ts'
 import { listWhole, mustBeSeed, mustHaveAnswered } from './catalog-parts.ts'
 import type { CatalogParts } from './catalog-parts.ts'
 import { changeInEtcd, listInEtcd, readInEtcd } from './etcd-names.ts'
+import { underLock } from './name-lock.ts'
 import { checkedName, contentOf, NAME_KEY, NAME_SOURCE, NAME_SUBJECTS, nameRecord } from './name-record.ts'
 
 /** As a condition: the name does not exist. */
 const NONE = 'none'
+const CANNOT_DECIDE = 'a condition needs more than half of them'
+const NOT_CONFIRMED = 'too few of them have confirmed the change, which may or may not last; see polycast name ls'
 
 /** Errors of all methods: name-invalid, keepers-unreachable, those of `Decisions`. */
 export class Names {
@@ -99,10 +102,21 @@ export class Names {
       }
       return told(await changeInEtcd(decisions, name, next))
     }
-    const before = await this.#read(name)
-    check(before)
-    const { by } = await node.records.write(NAME_SUBJECTS + name, [{ key: NAME_KEY, value: contentId, isPinned: contentId !== undefined }])
-    return { ...told(before), keptBy: [...by] }
+    const subject = NAME_SUBJECTS + name
+    const areMost = (names: readonly string[]): boolean => node.records.replicas.areMost(names, subject)
+    // A change without a condition takes the lock too, or a condition could be checked before it and written after it.
+    return underLock(this.#parts, subject, async (doubt) => {
+      const { records, from } = await node.records.read(subject)
+      mustHaveAnswered(node.records.replicas.of(subject), from)
+      const reason = doubt() ?? (areMost(from) ? undefined : 'too few of them answer')
+      if (expected !== undefined && reason !== undefined) throw fail('keepers-unreachable', { reason: `${CANNOT_DECIDE}; ${reason}` })
+      const before = records.get(NAME_KEY)
+      check(before)
+      const change = { key: NAME_KEY, value: contentId, isPinned: contentId !== undefined }
+      const { by } = await node.records.write(subject, [change], { isEnough: (names) => names.length >= 2 && areMost(names) })
+      if (expected !== undefined && !areMost(by)) throw fail('keepers-unreachable', { reason: NOT_CONFIRMED })
+      return { ...told(before), keptBy: [...by] }
+    })
   }
 }
 

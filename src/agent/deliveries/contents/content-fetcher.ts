@@ -2,6 +2,7 @@
  * Brings a content into this node's store. A content that is already here needs no call. Any other is fetched from its provider. If the
  * provider dies during the transfer, the next one is asked.
  */
+import type { Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../../core/lib/priority.ts'
 import { isFault } from '../../../core/delivery/fault.ts'
 import { onAbort, pause, unlessAborted } from '../../base/waiting.ts'
@@ -31,7 +32,7 @@ export interface Acquired {
 }
 
 /** The options of one fetch. */
-export interface AcquireOptions {
+export interface AcquireOptions extends Allowing {
   /** Called when a provider has the content or has begun to read it, which may be long before the first progress. */
   readonly onFound?: (swarmId: string) => void
   /** Read the whole source of a URL, even if it says that nothing has changed. */
@@ -111,7 +112,7 @@ export class ContentFetcher {
     return follower.follow(signal, {
       // A reading that is shared with others may wait long for its source's first answer, so a cancel does not wait for it. The reading
       // ends by itself if nobody wants it by then.
-      find: () => orCancelled(findProvider(this.#parts, source, { freshness, avoid, signal }), signal),
+      find: () => orCancelled(findProvider(this.#parts, source, { freshness, allow: options.allow, avoid, signal }), signal),
       take: async (opened, attempt) => {
         const { publication, source: url, warnings = [] } = opened
         options.onFound?.(opened.ticket.swarmId)

@@ -16,7 +16,6 @@ import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import { refusesScheme, SEED_FETCHES } from '../../cluster/calls/compat/error-texts.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import { isLimited, type Member } from '../../cluster/membership/member.ts'
-import { IGNORE_FILE } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { leadsToLoopback } from '../../transfer/sources/address-filter.ts'
 import { bareHost } from '../../transfer/sources/location.ts'
@@ -32,7 +31,7 @@ import type { Listings } from './listings.ts'
 import { keyOf, loggable } from './source-name.ts'
 import type { UrlSource } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
-import { staleWarning } from './urls/url-resolver.ts'
+import { staleWarning, withLastContent } from './urls/url-resolver.ts'
 import type { FindHolder, Freshness, Holder, UrlContent, UrlResolver } from './urls/url-resolver.ts'
 import type { LeftOut } from './known-contents.ts'
 
@@ -223,12 +222,9 @@ export class ContentLocator {
     const { calls, publisher } = this.#parts
     const answer = await this.#askOwner(owner, source, options)
     if (answer === null) return undefined
-    const { holder = owner.name, contentId = '', ticket, rules } = answer
+    const { holder = owner.name, contentId = '', ticket, rules, warnings } = answer
     // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
-    const needsRules = rules === undefined && (await this.#parts.listings.needsRules(source.url))
-    if (needsRules === true) return undefined
-    const warning = `The seed ${owner.name} is of an older version, which applies no ${IGNORE_FILE}.`
-    const warnings = needsRules === undefined ? [...(answer.warnings ?? []), warning] : answer.warnings
+    if (rules === undefined && (await this.#parts.listings.needsRules(source.url))) return undefined
     const info = holder === calls.selfName ? await publisher.complete(contentId) : undefined
     if (info !== undefined) return openedHere({ ...publisher.ofContent({ ...info, name: ticket.name }), warnings, rules })
     return { ...openedAt({ name: holder }, answer), warnings, rules }
@@ -262,6 +258,7 @@ export class ContentLocator {
       key,
       ...(options.isFresh ? { fresh: true } : {}),
       ...(options.mayBeStale ? { staleIfError: true } : {}),
+      ...(options.isForDelivery === true && { isForDelivery: true }),
       ageMs: Math.max(0, this.#parts.time.now() - options.since),
       ...(kindOf(url).lister !== undefined ? { takesRules: true } : {}),
       ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
@@ -276,12 +273,13 @@ export class ContentLocator {
 
   /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */
   async #lastOf(source: UrlSource, options: Freshness & { signal: AbortSignal }, error: unknown): Promise<Opened> {
-    if (!options.mayBeStale || !isPolycastError(error, 'source-failed')) throw error
+    if (!isPolycastError(error, 'source-failed')) throw error
     const last = this.#parts.urlResolver.lastKnown(source)
     if (last === undefined) throw error
     const { contentId: id, rules } = last
     const warnings = [staleWarning(error)]
     const info = await this.#parts.publisher.complete(id)
+    if (!options.mayBeStale) throw info === undefined ? error : withLastContent(error, this.#parts.calls.selfName)
     if (info !== undefined) return openedHere({ ...this.#parts.publisher.ofContent(info), warnings, rules })
     const opened = await this.id(id, { avoid: new Set(), signal: options.signal })
     if (opened === undefined) throw error
@@ -327,7 +325,7 @@ export class ContentLocator {
     const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key, ...filter }
     const content = await urlResolver.publish(
       source,
-      { isFresh, mayBeStale, since: time.now() - ageMs },
+      { isFresh, mayBeStale, isForDelivery: params.isForDelivery === true, since: time.now() - ageMs },
       this.#holderBeside(new Set(avoid)),
     )
     const { holder, warnings = [], rules = [] } = content

@@ -25,6 +25,8 @@ const openParams = z.object({
   key: z.string().max(8192).optional(),
   /** Accept the last known content if the source cannot be reached. */
   staleIfError: z.exactOptional(z.boolean()),
+  /** See `Freshness`. An owner before 0.7.0 ignores it. */
+  isForDelivery: z.exactOptional(z.boolean()),
   /** The age of the order, ms. Any answer that the source gave since then serves it. */
   ageMs: z.exactOptional(time),
   /** Members that have failed to give the URL's content to the caller. */

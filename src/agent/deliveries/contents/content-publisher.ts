@@ -3,6 +3,7 @@
  * is read.
  */
 import { basename } from 'node:path'
+import { allows, type Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../../core/lib/priority.ts'
 import type { PublishInput, PublishOptions, PublishedContent, Ticket, UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
@@ -13,6 +14,7 @@ import type { KnownContents, LeftOut } from './known-contents.ts'
 import { remember } from '../../base/remember.ts'
 import type { SourceChoice } from '../../base/source-choice.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { isWritten } from '../../transfer/sources/open-sources.ts'
 import { STEADY_MS } from '../../transfer/sources/source-file.ts'
 import { isReliable, stampOf } from './path-stamp.ts'
 import type { Unfinished } from './urls/source-records.ts'
@@ -40,7 +42,7 @@ export interface Publication extends LeftOut {
 }
 
 /** How a file or directory is published. */
-export interface PathOptions {
+export interface PathOptions extends Allowing {
   /** The content's name; by default its base name. */
   readonly name?: string | undefined
   /** How the receivers will place the content. Some placings need more information about a directory. */
@@ -123,7 +125,7 @@ export class ContentPublisher {
    * `isKept`: the known content may have its bytes in that very file. Errors: path-….
    */
   async path(path: string, options: PathOptions = {}): Promise<Publication> {
-    const { name = basename(path), placing, choice, isKept = false, isFresh = false, again } = options
+    const { name = basename(path), placing, choice, allow, isKept = false, isFresh = false, again } = options
     const before = await stampOf(path)
     // Another order may have sent a changed file while it was half-written.
     const isChanged = again !== undefined && before !== undefined && !isReliable(before, before, again.orderedAt)
@@ -132,7 +134,9 @@ export class ContentPublisher {
     const known = knownId === undefined ? undefined : await this.complete(knownId)
     if (known !== undefined) return this.ofContent({ ...known, name })
     const directory = before === undefined && !isRead ? this.#parts.known.knownPath(path) : undefined
-    const input = { path, hasTimes: placing?.times === true, choice, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
+    const input = { path, hasTimes: placing?.times === true, choice, allow, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
+    // A write through mmap can keep the stamp, so that of a file with a writer is not recorded.
+    const isOpen = before !== undefined && allows(options, 'source-open') && (await isWritten(path))
     const changed = await this.#publishSteady(input, name, directory?.stamp, options)
     // `complete` checks every file of the last version, so it is called only if the directory is unchanged.
     const last = changed === undefined ? await this.complete(directory!.contentId) : undefined
@@ -141,7 +145,7 @@ export class ContentPublisher {
     publication.sealed
       .then(async ({ contentId, version }) => {
         const after = before === undefined ? undefined : await stampOf(path)
-        const isSame = before !== undefined && after !== undefined && isReliable(before, after, Date.now())
+        const isSame = !isOpen && before !== undefined && after !== undefined && isReliable(before, after, Date.now())
         const stamp = isSame ? after.text : before === undefined ? version : undefined
         if (stamp !== undefined) await this.#parts.known.record({ t: 'path', path, stamp, contentId })
       })

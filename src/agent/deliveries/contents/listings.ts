@@ -1,4 +1,5 @@
 /** Lists the sources that have many objects, by the lister of their kind. It remembers what each listing has left out. */
+import { fail } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
 import { remember } from '../../base/remember.ts'
 import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
@@ -12,6 +13,7 @@ import { keyOf, type UrlSource } from './source-name.ts'
 
 /** Sources whose left-out objects are remembered. */
 const MAX_LEFT_OUT = 256
+const MAX_SHOWN_REASONS = 3
 
 export class Listings {
   readonly #host: ListerHost & ListedBlobsParts
@@ -53,8 +55,27 @@ export class Listings {
   }
 
   /** See `Lister`. */
-  async needsRules(url: string): Promise<boolean | undefined> {
+  async needsRules(url: string): Promise<boolean> {
     const lister = await this.listerOf(url)
     return lister?.needsRules !== undefined && this.#turns.run(unsignedUrl(url), () => lister.needsRules!(url))
   }
+}
+
+/**
+ * Refuses a source whose listing lacks objects that the order has not excluded. One listing serves orders with different allowances, and
+ * its owner may be an older agent. So the node that has the order decides, by the owner's warnings. Errors: source-incomplete.
+ */
+export function refuseIncomplete(warnings: readonly string[], isForDelivery: boolean): void {
+  const missing = warnings.filter((warning) => warning.includes(' was left out: '))
+  const more = missing.length > MAX_SHOWN_REASONS ? ['There are more.'] : []
+  if (missing.length > 0)
+    throw fail('source-incomplete', { reasons: withoutStop([...missing.slice(0, MAX_SHOWN_REASONS), ...more].join(' ')) })
+  // Members would keep the files that the source has dropped. A get removes no files anyway.
+  const unnamed = isForDelivery ? warnings.find((warning) => warning.includes(' files are left out, too many')) : undefined
+  if (unnamed !== undefined) throw fail('source-incomplete', { reasons: withoutStop(unnamed), variant: 'unnamed' })
+}
+
+/** The error's message adds the last full stop. */
+function withoutStop(sentences: string): string {
+  return sentences.replace(/\.$/, '')
 }

@@ -1,11 +1,11 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
+import { allows } from '../../../core/lib/hazards/hazard-table.ts'
 import { fail, withDamage } from '../../base/errors.ts'
-import { ownTimeWarnings } from '../../transfer/sources/early-times.ts'
-import { ownWriterWarnings } from '../../transfer/sources/open-sources.ts'
+import { refuseOpenFile } from '../../transfer/sources/open-sources.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { openedHere, renamed, type Opened, type ContentLocator } from './content-locator.ts'
 import type { PathOptions, ContentPublisher } from './content-publisher.ts'
-import type { Listings } from './listings.ts'
+import { refuseIncomplete, type Listings } from './listings.ts'
 import type { SourceName, UrlSource } from './source-name.ts'
 import type { Freshness } from './urls/url-resolver.ts'
 
@@ -39,22 +39,24 @@ export async function findProvider(
   const { avoid = new Set<string>(), signal, choice, placing } = options
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
   if (source.kind === 'path') {
-    const opened = openedHere(await publisher.path(source.path, { ...options, isFresh: freshness.isFresh }))
-    // These warnings are gathered here rather than during the reading, because a file that is already known is not read again.
-    const own = [...(await ownWriterWarnings(source.path)), ...(placing?.times === true ? await ownTimeWarnings(source.path) : [])]
-    return own.length === 0 ? opened : { ...opened, warnings: [...(opened.warnings ?? []), ...own] }
+    const publication = await publisher.path(source.path, { ...options, isFresh: freshness.isFresh })
+    // The order has waited for a writer, but one may have come since. The reading cannot tell, because it skips a file that is known.
+    await refuseOpenFile(source.path, options)
+    return openedHere(publication)
   }
   if (source.kind === 'url') {
     const open = async (source: UrlSource) => ({ ...(await locator.url(source, { ...freshness, avoid, signal })), source })
     const lister = await listings.listerOf(source.url)
     if (lister === undefined) return open(source)
-    return lister.open<Opened>(source, {
+    const opened = await lister.open<Opened>(source, {
       choice,
       hasTimes: placing?.times === true,
       signal,
       openAtOwner: async (source, name) => renamed(await open(source), name),
       ended: (opened) => locator.sealed(opened, signal),
     })
+    if (!allows(options, 'source-incomplete')) refuseIncomplete(opened.warnings ?? [], freshness.isForDelivery === true)
+    return opened
   }
   const here = await publisher.held(source.id)
   const opened = here === undefined ? await locator.id(source.id, { ...options, avoid }) : openedHere(here)

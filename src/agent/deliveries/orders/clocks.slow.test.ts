@@ -63,7 +63,13 @@ test('a machine that reboots, or that is named and not there yet, is waited for 
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   const bytes = randomBytes(4 * KIB)
   bed.cluster.pieceGate = () => new Promise(() => undefined)
-  const order = { source: await bed.file('f', bytes), selector: 'name=n2,name=n3,name=n4', dest: 'f', timeoutMs: 10 * MINUTE }
+  const order = {
+    source: await bed.file('f', bytes),
+    selector: 'name=n2,name=n3,name=n4',
+    dest: 'f',
+    timeoutMs: 10 * MINUTE,
+    allow: ['selector-unmatched'] as const,
+  }
   const delivery = await bed.of('n1').send(order)
   await until(() => bed.node('n2').transfers.size === 1 && bed.node('n3').transfers.size === 1)
   // n2 goes in order, as with systemctl reboot; n3 just vanishes.
@@ -83,7 +89,12 @@ test('a machine that reboots, or that is named and not there yet, is waited for 
 test('a machine that does not return in time gets a receipt with the reason', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   bed.cluster.pieceGate = () => new Promise(() => undefined)
-  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'name=n2,name=n3,name=never', timeoutMs: 10 * MINUTE }
+  const order = {
+    source: await bed.file('f', randomBytes(KIB)),
+    selector: 'name=n2,name=n3,name=never',
+    timeoutMs: 10 * MINUTE,
+    allow: ['selector-unmatched'] as const,
+  }
   const delivery = await bed.of('n1').send(order)
   bed.crash('n2')
   bed.cluster.setStatus('n2', 'left')
@@ -96,7 +107,7 @@ test('a machine that does not return in time gets a receipt with the reason', as
 test('a machine that is named alone and not there is waited for where the order has a time', async (t) => {
   const bed = await Bed.open(t, ['n1'])
   const bytes = randomBytes(KIB)
-  const order = { source: await bed.file('f', bytes), selector: 'name=n2', dest: 'f' }
+  const order = { source: await bed.file('f', bytes), selector: 'name=n2', dest: 'f', allow: ['selector-unmatched'] as const }
   await assert.rejects(bed.of('n1').send(order), failsWith('selector-empty'))
   const delivery = await bed.of('n1').send({ ...order, timeoutMs: 3 * MINUTE })
   await pass(bed.clock, 2 * MINUTE)

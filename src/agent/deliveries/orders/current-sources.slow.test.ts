@@ -135,6 +135,21 @@ test('a source that names no version is read again for each order, but by one re
   assert.equal(source.fetches, 2)
 })
 
+test('while a source without versions is being read, a send does not take that reading, since the source may have changed', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
+  let end = (): void => undefined
+  const source = bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise<void>((resolve) => void (end = resolve)))
+  source.isNameless = true
+  const first = bed.of('n1').get({ source: URL_A })
+  await until(() => first.info().haveBytes > 0)
+  source.bytes = randomBytes(8 * KIB)
+  bed.clock.advance(1)
+  const sent = await bed.of('n1').send({ source: URL_A, selector: 'name=n2', dest: 'a' })
+  end()
+  await Promise.all([first.done, sent.ended])
+  assert.deepEqual(await bed.delivered('n2', 'a'), source.bytes)
+})
+
 test('a source that cannot be reached fails an order, which may ask for the last content instead', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
@@ -142,13 +157,14 @@ test('a source that cannot be reached fails an order, which may ask for the last
   source.failure = DOWN
   bed.clock.advance(1)
   for (const order of [
-    () => bed.of('n2').get({ source: URL_A, staleIfError: false }).done,
-    () => bed.of('n1').send({ source: URL_A, selector: 'name=n2', staleIfError: false }),
+    () => bed.of('n2').get({ source: URL_A }).done,
+    () => bed.of('n1').send({ source: URL_A, selector: 'name=n2' }),
     () => bed.of('n2').get({ source: URL_A, fresh: true }).done,
   ]) {
     await assert.rejects(order, (error) => {
       assert.ok(isPolycastError(error, 'source-failed'))
-      assert.match(error.message, /connection refused .* the last content that it gave is still here: --stale-if-error takes it/)
+      assert.match(error.message, /connection refused/)
+      assert.match(error.advice, /Its last content is still on (seed1|n1), and may be old: --stale-if-error takes it/)
       return true
     })
   }
@@ -160,7 +176,7 @@ test('a source that cannot be reached fails an order, which may ask for the last
   bed.node('seed1').disk.contents.clear()
   bed.clock.advance(1)
   await assert.rejects(bed.of('n1').get({ source: URL_A, staleIfError: false }).done, failsWith('source-failed'))
-  assert.equal((await bed.of('n1').get({ source: URL_A }).done).contentId, idOf(source.bytes))
+  assert.equal((await bed.of('n1').get({ source: URL_A, staleIfError: true }).done).contentId, idOf(source.bytes))
   bed.clock.advance(1)
   source.failure = fail('source-not-found', { url: URL_A, status: 404 })
   await assert.rejects(bed.of('n1').get({ source: URL_A, staleIfError: true }).done, failsWith('source-not-found'))

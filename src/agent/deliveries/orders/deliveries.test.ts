@@ -171,12 +171,12 @@ test('a member that joins before the end is included', async (t) => {
   assert.equal((await bed.delivered('n3', 'a')).length, 8 * KIB)
 })
 
-test('a member that leaves gets the receipt left; one that dies is unreachable after its time of grace', async (t) => {
+test('after the time of grace, a member that has stopped gets the receipt left, and one that has died is unreachable', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   bed.cluster.source(URL_A, randomBytes(8 * KIB), new Promise(() => undefined))
   const delivery = await bed.of('n1').send({ source: URL_A, selector: 'all' })
   bed.crash('n2')
-  bed.cluster.setStatus('n2', 'left')
+  bed.cluster.change({ ...bed.cluster.members.get('n2')!, status: 'left', isStopped: true })
   bed.crash('n3')
   bed.cluster.setStatus('n3', 'dead')
   await pass(bed.clock, 29_000)

@@ -33,6 +33,7 @@ import type { DeliveryObserver, MulticastReach } from './sending/sent-delivery.t
 import { TicketSupplier } from './sending/ticket-supplier.ts'
 import { SupplyRates } from './sending/supply-rates.ts'
 import type { Transfers } from '../contents/transfers.ts'
+import { missingSetup } from './receiving/missing-setup.ts'
 import { Orders } from './sending/orders.ts'
 import { SentDeliveries } from './sending/sent-deliveries.ts'
 import type { HeldDeliveries } from './sending/sent-deliveries.ts'
@@ -167,6 +168,7 @@ export class Deliveries {
       yields,
       inventory,
       joined: node.joined,
+      isTemporary: node.isTemporary === true,
       images: options.images,
       observer: options.observer ?? NO_OBSERVER,
       multicast: options.multicast ?? NO_MULTICAST,
@@ -189,6 +191,7 @@ export class Deliveries {
       inventory,
       dataDirectory,
       timeoutMs,
+      missingSetup: (order) => missingSetup({ destRoots, hooks: options.hooks ?? NO_HOOKS }, order),
       isUncompressed,
       differences: options.differences ?? (() => 'auto'),
       images: options.images,

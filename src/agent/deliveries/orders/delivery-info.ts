@@ -71,8 +71,9 @@ export const deliveryInfo = z.object({
   ),
   priority: optional(priority.describe("left out where each machine's option applies")),
   requiresAll: optional(z.boolean().describe('it was ordered with `requireAll`')),
-  leftOut: optional(text.describe('the node that the order was given to, if the selector matches it and `here` does not say so')),
-  isHereForbidden: optional(z.boolean().describe('the token that ordered it may not deliver to `leftOut`, so `here` would be refused')),
+  leftOut: optional(text.describe('the node that the order was given to, if the selector matches it and the order leaves it out')),
+  owed: optional(z.array(text).readonly().describe('for a standing order: machines that are off, and get it when they return')),
+  skipped: optional(z.array(text).readonly().describe('machines that were left out because they were off, as `allow` permits')),
   warnings: optional(
     z.array(text).readonly().describe('parts of the source that were left out, or that its last known content was taken, with the reasons'),
   ),

@@ -47,11 +47,16 @@ export const placing: z.ZodType<Placing> = z.object({
   maxDelete: z.exactOptional(z.string().refine(isAmount)),
   spare: z.exactOptional(rules),
   dryRun: z.exactOptional(z.literal(true)),
+  allow: z.exactOptional(z.array(z.string().max(64)).max(256).readonly()),
+  sourceId: z.exactOptional(z.string().max(64)),
+  typedName: z.exactOptional(z.string().regex(/^[^/]{1,255}\/?$/)),
+  hasSlash: z.exactOptional(z.literal(true)),
+  unshared: z.exactOptional(z.array(z.string().max(4096)).max(256).readonly()),
 } satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
 
 export const fileAttributes: z.ZodType<FileAttributes> = z.object({
   mode: z.number().int().min(0).max(0o777),
-  modifiedAtMs: time,
+  modifiedAtMs: z.number().min(Number.MIN_SAFE_INTEGER).max(Number.MAX_SAFE_INTEGER),
   hasSeveralSources: z.exactOptional(z.literal(true)),
 })
 
@@ -65,6 +70,7 @@ export const orderSignature: z.ZodType<OrderSignature> = z.object({
   at: time,
   certificate: z.string().max(8192),
   signature: z.string().max(256),
+  checksSignature: z.exactOptional(z.string().max(256)),
   bridges: z.exactOptional(z.array(z.string().max(8192)).max(8)),
 })
 

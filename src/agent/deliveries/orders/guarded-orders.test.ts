@@ -16,7 +16,7 @@ test('an older agent neither receives nor inherits an order with a limit', async
   assert.equal(receiptOf(info, 'n2').error?.code, 'member-outdated')
   const copy = bed.of('n1').records.held(subjectOf(info.id))
   assert.deepEqual(Object.keys(valueOf(copy?.get(ORDER_KEY)) as object), ['guarded'])
-  assert.deepEqual(headOf(copy)?.placing, { maxDelete: '1' })
+  assert.equal(headOf(copy)?.placing?.maxDelete, '1')
 })
 
 test('an order with a numbered flag goes only to members of that number, and its offer and its copy name the number', async (t) => {
@@ -39,6 +39,15 @@ test('an order with a numbered flag goes only to members of that number, and its
   for (const { id, needs } of [offers[0], valueOf(copy?.get(ORDER_KEY))] as { id?: string; needs?: object }[])
     assert.deepEqual({ id, needs }, { id: undefined, needs: { protocol: 1, id: info.id } })
   assert.equal(headOf(copy)?.id, info.id)
+})
+
+test('a member that would take several sources for their directory gets no offer', async (t) => {
+  const bed = await Bed.open(t, ['n1'])
+  bed.cluster.protocols.set('n2', 7)
+  await bed.start('n2')
+  const { contentId } = await bed.awaited(bed.send('n1', { source: await bed.file('f', Buffer.from('x')), selector: 'all' }))
+  const order = { source: contentId!, selector: 'all', sources: ['f'], uploaded: { mode: 0o777, modifiedAtMs: 0 } }
+  assert.equal(receiptOf(await bed.awaited(bed.send('n1', order)), 'n2').error?.code, 'member-outdated')
 })
 
 test('an agent refuses an offer that needs a higher number than it has', () => {

@@ -4,6 +4,7 @@
  * The room images/distribution implements the parts that know about images.
  */
 import { z } from 'zod'
+import type { Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../../core/lib/priority.ts'
 import { bytes, time } from '../../cluster/calls/call-fields.ts'
 import type { Receipt } from './delivery-info.ts'
@@ -70,6 +71,8 @@ export interface PackedImages {
   readonly bytes: number
   /** The names among `images` of charts and the like, which no engine runs. */
   readonly artifacts: readonly string[]
+  /** Set if the config of an image does not match its id. It says which. */
+  readonly edited?: string | undefined
   readonly warnings: readonly string[]
 }
 
@@ -81,7 +84,8 @@ export interface ImageSender {
 }
 
 /** A delivery of images at one of its receivers. */
-export interface ReceivedImages extends Pick<ReceivedPull, 'priority' | 'signal' | 'count'>, Pick<PackedImages, 'contentId' | 'images'> {
+export interface ReceivedImages
+  extends Pick<ReceivedPull, 'priority' | 'signal' | 'count'>, Pick<PackedImages, 'contentId' | 'images'>, Allowing {
   readonly load: Steps['load']
   readonly given: ImageSender
 }
@@ -113,6 +117,6 @@ export interface ImageKind {
   cancel(to: Callee, params: CancelParams, options: CallOptions): Promise<CancelResult>
   receipt(to: Callee, params: ReceiptParams, options: CallOptions): Promise<unknown>
   /** Fetches the image into this node's store. */
-  fetch(pull: ReceivedPull): Promise<Pick<Receipt, 'otherPlatform' | 'shadowedBy'>>
+  fetch(pull: ReceivedPull): Promise<void>
   readonly sends: ImageSends
 }

@@ -107,24 +107,21 @@ test('without seeds each version is read once, whichever member asks; a source w
   assert.equal(source.fetches, 4)
 })
 
-test('when the owner is lost and the source is down, the last content is given with a notice, unless the order refuses it', async (t) => {
+test('when the owner is lost and the source is down, an order that asks for it gets the last content, with a notice', async (t) => {
   const bed = await Bed.open(t, NODES)
   const source = bed.cluster.source(URL_A, randomBytes(KIB))
   await get(bed, 'n1')
   await recorded(bed, source.bytes)
   lose(bed, OWNER)
   source.failure = DOWN
-  await assert.rejects(
-    get(bed, 'n2', { staleIfError: false }),
-    /connection refused; the last content that it gave is still on n1: --stale-if-error takes it/,
-  )
+  await assert.rejects(get(bed, 'n2'), { advice: /is still on n1, and may be old: --stale-if-error takes it/ })
   const warnings = [`This is the last known content of ${URL_A}, because the source could not be fetched: connection refused.`]
   for (const from of ['n2', 'n1', STANDBY]) {
-    const sent = await bed.send(from, { source: URL_A, selector: 'name=n3' })
+    const sent = await bed.send(from, { source: URL_A, selector: 'name=n3', staleIfError: true })
     assert.deepEqual([sent.state, sent.warnings], ['done', warnings])
   }
   for (const name of ['n2', STANDBY, 'n1']) {
-    const result = await get(bed, name)
+    const result = await get(bed, name, { staleIfError: true })
     assert.deepEqual([result.contentId, result.warnings], [idOf(source.bytes), warnings])
   }
 })

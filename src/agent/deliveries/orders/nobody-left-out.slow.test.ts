@@ -1,7 +1,12 @@
-/** A delivery names every member that its selector matches, including dead members and the ordering node. */
+/** A delivery counts every machine that its selector matches, including those that are off and the ordering node. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
+import { subjectOf } from '../../cluster/inventory/inventory-records.ts'
+import type { DeliveryInfo } from './delivery-info.ts'
+import type { SendOrder } from './order-requests.ts'
+import { lastEventOf } from './receivers.ts'
+import { secured, WEB_AND_DB } from './testing/secured-bed.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
 import { gate, pass, passUntil } from '../../base/testing/test-time.ts'
 
@@ -32,36 +37,63 @@ test('a dead member that comes back before the delivery ends gets the content', 
   await passUntil(bed.clock, () => delivery.info().state === 'done')
 })
 
-test('the sending node reports that it is left out, unless the order includes it as a receiver', async (t) => {
+test('the ordering node is a receiver by its tag or name, and under all if there is a destination', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
-  const bytes = randomBytes(KIB)
-  const source = await bed.file('f', bytes)
-  const without = await bed.of('n1').send({ source, selector: 'role=web', dest: 'f' })
-  await without.ended
-  assert.equal(without.info().leftOut, 'n1')
-  assert.equal(without.info().members.length, 1)
-  const withIt = await bed.of('n1').send({ source, selector: 'role=web', dest: 'g', here: true })
-  await withIt.ended
-  assert.equal(withIt.info().leftOut, undefined)
-  assert.equal(withIt.info().state, 'done')
-  assert.deepEqual(await bed.delivered('n1', 'g'), bytes)
+  const source = await bed.file('f', randomBytes(KIB))
+  const cases: [Omit<SendOrder, 'source'>, string[]][] = [
+    [{ selector: 'role=web' }, ['n1', 'n2']],
+    [{ selector: 'all', dest: 'f' }, ['n1', 'n2']],
+    [{ selector: 'all', here: true }, ['n1', 'n2']],
+    [{ selector: 'all' }, ['n2']],
+    [{ selector: 'role=web', here: false }, ['n2']],
+    [{ selector: 'name=n1,name=n2', here: false }, ['n2']],
+  ]
+  for (const [order, names] of cases) {
+    const delivery = await bed.of('n1').orders.send({ source, ...order })
+    await delivery.ended
+    const { state, members, warnings, leftOut } = delivery.info()
+    const expected = ['done', names, undefined, names.includes('n1') ? undefined : 'n1']
+    assert.deepEqual([state, members.map(({ name }) => name), warnings, leftOut], expected, JSON.stringify(order))
+  }
 })
 
-test('members that have left are named in a warning at every node, unless they have a receipt', async (t) => {
+test('an ordering node that lacks the hook or the root is not meant by all, but fails if its tag is selected', async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  bed.hooks.set('n2', ['restart=true'])
+  const source = await bed.file('f', randomBytes(KIB))
+  const outcomeOf = async (order: Omit<SendOrder, 'source'>): Promise<unknown[]> => {
+    const delivery = await bed.of('n1').orders.send({ source, ...order })
+    await delivery.ended
+    const { members, warnings } = delivery.info()
+    return [members.map(({ name, receipt }) => `${name} ${receipt?.error?.code ?? receipt?.status}`), warnings]
+  }
+  const hooked = { dest: 'f', hook: 'restart' }
+  assert.deepEqual(await outcomeOf({ selector: 'all', ...hooked }), [
+    ['n2 done'],
+    ['n1 only gives the order, because it has no hook restart.'],
+  ])
+  for (const order of [{ selector: 'role=web' }, { selector: 'all', here: true }])
+    assert.deepEqual(await outcomeOf({ ...order, ...hooked }), [['n1 hook-unknown', 'n2 done'], undefined])
+  const dest = `${bed.directory}/n2/files/g`
+  assert.deepEqual(await outcomeOf({ selector: 'all', dest }), [
+    ['n2 done'],
+    [`n1 only gives the order, because ${dest} is outside its dest-roots.`],
+  ])
+})
+
+test('members that have retired do not count and get no note, even if they retire during the delivery', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1', 'n2', 'n3'])
   const source = await bed.file('f', randomBytes(KIB))
-  for (const name of ['n2', 'n3']) {
-    bed.crash(name)
-    bed.cluster.setStatus(name, 'left')
-  }
-  const { id, state, warnings } = await bed.send('seed1', { source, selector: 'role=web' })
-  assert.deepEqual([state, warnings], ['done', ['Not included, because they have left the cluster: n2, n3.']])
-  assert.deepEqual((await bed.shown('n1', id, ({ endedAt }) => endedAt !== undefined)).warnings, warnings)
-  const named = await bed.awaited(bed.send('seed1', { source, selector: 'name=n1,name=n2' }))
-  assert.deepEqual([receiptOf(named, 'n2').status, named.warnings], ['left', undefined])
-  bed.cluster.prune('n2')
-  const pruned = await bed.send('seed1', { source, selector: 'role=web' })
-  assert.deepEqual(pruned.warnings, ['Not included, because they have left the cluster: n3.'], 'a pruned member is not named')
+  bed.crash('n2')
+  bed.cluster.setStatus('n2', 'left')
+  stop(bed, 'n3')
+  const delivery = await bed.of('seed1').send({ source, selector: 'role=web', timeoutMs: 3_600_000 })
+  const { isStopped: _isStopped, ...retired } = bed.cluster.members.get('n3')!
+  bed.cluster.change(retired)
+  await bed.awaited(delivery.ended)
+  const { state, warnings, members, skipped } = delivery.info()
+  assert.deepEqual([state, warnings, members.length, skipped], ['done', undefined, 1, undefined])
+  await assert.rejects(bed.send('seed1', { source, selector: 'name=n1,name=n2' }), { code: 'selector-unmatched', message: /name=n2/ })
 })
 
 function stop(bed: Bed, name: string): void {
@@ -69,21 +101,114 @@ function stop(bed: Bed, name: string): void {
   bed.cluster.change({ ...bed.cluster.members.get(name)!, status: 'left', isStopped: true })
 }
 
-test('a stopped member is named, and fails a delivery only if that requires all', async (t) => {
+test('a stopped member fails a delivery and its undo, and the error names the ways out for a group that has shrunk', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
+  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', dest: 'app', release: true }
+  await bed.send('seed1', order)
+  stop(bed, 'n2')
+  const advice = /polycast forget NAME.*--allow absent-members/
+  for (const fields of [{}, { requireAll: true }, { timeoutMs: 120_000 }, { batch: '1', maxFailed: '1' }]) {
+    const strict = await bed.awaited(bed.send('seed1', { ...order, ...fields }))
+    assert.deepEqual([strict.state, receiptOf(strict, 'n2').status], ['partial', 'left'])
+    assert.match(strict.error!.advice, advice)
+  }
+  const rollout = await bed.of('seed1').send({ ...order, dest: 'other', batch: '1' })
+  await passUntil(bed.clock, () => rollout.info().state === 'paused')
+  assert.match(rollout.info().error!.advice, advice)
+  for (const fields of [{ allow: ['absent-members'] as const }, { requireAll: false }]) {
+    const source = await bed.file('f', randomBytes(KIB))
+    const { state, skipped } = await bed.send('seed1', { ...order, source, ...fields })
+    assert.deepEqual([state, skipped], ['done', ['n2']])
+  }
+  for (const [wishes, state] of [
+    [{}, 'partial'],
+    [{ allow: ['absent-members'] }, 'done'],
+  ] as const) {
+    const undo = await bed.awaited(bed.of('seed1').orders.undo('app', wishes))
+    await bed.awaited(undo.ended)
+    assert.equal(undo.info().state, state)
+  }
+})
+
+test('a member that reboots during a delivery is waited for, unless absent members are allowed', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1', 'n2'])
+  const [held, release] = gate()
+  bed.cluster.pieceGate = (node) => (node === 'n2' ? held : Promise.resolve())
+  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web' }
+  const strict = await bed.of('seed1').send(order)
+  const lenient = await bed.of('seed1').send({ ...order, dest: 'g', allow: ['absent-members'], timeoutMs: 3_600_000 })
+  stop(bed, 'n2')
+  await lenient.ended
+  assert.deepEqual([lenient.info().state, lenient.info().skipped, strict.info().state], ['done', ['n2'], 'running'])
+  release()
+  await bed.start('n2', { role: 'web' })
+  await passUntil(bed.clock, () => strict.info().state === 'done')
+})
+
+test('a standing order owes the content to machines that are off, and does not fail for them', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'n1', 'n2', 'n3'])
   const source = await bed.file('f', randomBytes(KIB))
   stop(bed, 'n2')
-  bed.crash('n3')
-  bed.cluster.setStatus('n3', 'left')
-  const plain = await bed.send('seed1', { source, selector: 'role=web', id: 'plain' })
-  const retired = 'Not included, because they have left the cluster: n3.'
-  assert.deepEqual([plain.state, plain.warnings], ['done', ['Not included, because they are stopped: n2.', retired]])
-  await assert.rejects(bed.of('seed1').send({ source, selector: 'role=web', id: 'plain', requireAll: true }), /without --require-all/)
-  await assert.rejects(bed.of('seed1').send({ source, selector: 'name=n2' }), /matches no live member; these are stopped: n2\./)
-  for (const fields of [{}, { timeoutMs: 120_000 }, { batch: '1', maxFailed: '1' }]) {
-    const strict = await bed.awaited(bed.send('seed1', { source, selector: 'role=web', requireAll: true, ...fields }))
-    assert.deepEqual([strict.state, receiptOf(strict, 'n2').status, strict.warnings], ['partial', 'left', [retired]])
+  bed.kill('n3')
+  const courses = [{}, { batch: '1' }, { batch: '1', skipAbsent: true }, { batch: '2,100%', skipAbsent: true }]
+  const deliveries = []
+  for (const [index, course] of courses.entries()) {
+    const delivery = await bed.of('seed1').send({ source, selector: 'role=web', dest: `f${index}`, standing: true, ...course })
+    const events: string[] = []
+    delivery.follow(({ event }) => events.push(event))
+    await passUntil(bed.clock, () => events.includes('done') || events.includes('error'))
+    assert.deepEqual([events.includes('error'), delivery.info().owed], [false, ['n2', 'n3']], JSON.stringify(course))
+    deliveries.push(delivery)
   }
+  const strict = await bed.of('seed1').send({ source, selector: 'role=web', dest: 'g', standing: true, requireAll: true })
+  await passUntil(bed.clock, () => lastEventOf(strict.info())?.event === 'error')
+  await bed.start('n2', { role: 'web' })
+  for (const delivery of deliveries) {
+    await passUntil(bed.clock, () => delivery.info().members.some(({ name, receipt }) => name === 'n2' && receipt?.status === 'done'))
+    assert.deepEqual(delivery.info().owed, ['n3'])
+  }
+})
+
+test('a term that no machine has is refused, unless the order stands or allows it', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1'])
+  const source = await bed.file('f', randomBytes(KIB))
+  for (const selector of ['role=web,role=wroker', 'name=n1,name=m2', 'role=web,name=n1,name=m2'])
+    for (const dryRun of [true, false])
+      await assert.rejects(bed.send('seed1', { source, selector, dryRun }), {
+        code: 'selector-unmatched',
+        message: /has \w+=(wroker|m2)\./,
+      })
+  assert.deepEqual(bed.of('seed1').list(), [])
+  await assert.rejects(bed.send('seed1', { source, selector: 'role=worker' }), { code: 'selector-empty', advice: /--standing/ })
+  const order = { source, selector: 'role=web,role=worker' }
+  assert.equal((await bed.send('seed1', { ...order, allow: ['selector-unmatched'] })).state, 'done')
+  const standing = await bed.of('seed1').send({ ...order, standing: true })
+  assert.match(standing.info().warnings![0]!, /no machine had role=worker/)
+})
+
+test('an upgrade stands, and still refuses a slip in a name', async (t) => {
+  const { bed } = await secured(t, WEB_AND_DB)
+  const asProgram = { version: '9.0.0', processor: 'x64', sha256: '0'.repeat(64), trialMs: 1000, otherProcessors: [] }
+  const order = { source: await bed.file('f', randomBytes(KIB)), asProgram, standing: true, batch: '1', skipAbsent: true }
+  await assert.rejects(bed.send('seed1', { ...order, selector: 'name=web1,name=wbe2' }), { code: 'selector-unmatched' })
+})
+
+test('a node without the inventory counts its machines too, and does not guess when no seed answers', async (t) => {
+  const { bed, signer } = await secured(t, WEB_AND_DB)
+  const source = await bed.file('f', randomBytes(KIB))
+  const send = async (order: Omit<SendOrder, 'source'>): Promise<DeliveryInfo> => {
+    const delivery = await bed.awaited(bed.of('db1').send({ source, ...order }, false, 0, signer({ name: 'ci', role: 'deliver' })))
+    await bed.awaited(delivery.ended)
+    return delivery.info()
+  }
+  await bed.of('seed1').records.write(subjectOf('web3'), [{ key: 'seen', value: { at: 1, isLive: false, tags: { role: 'web' } } }])
+  const counted = await send({ selector: 'role=web' })
+  assert.deepEqual([counted.state, receiptOf(counted, 'web3').status], ['partial', 'unreachable'])
+  assert.match(counted.error!.advice, /--allow absent-members/)
+  bed.kill('seed1')
+  await assert.rejects(send({ selector: 'role=web' }), { code: 'absent-members' })
+  assert.equal((await send({ selector: 'name=web1' })).state, 'done')
+  assert.equal((await send({ selector: 'role=web', allow: ['absent-members'] })).state, 'done')
 })
 
 test('a delivery that requires all waits within its timeout for members that are stopped or long dead, also in batches', async (t) => {

@@ -1,7 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
-import { shunsOlderStandbys } from './order-needs.ts'
+import { featuresOf, shunsOlderStandbys } from './order-needs.ts'
+
+test('an order that replaces a directory and excludes paths is kept from agents that would remove them', () => {
+  const placings = [{ replace: true, spare: ['/uploads/'] }, { replace: true }, { delete: true, spare: ['/uploads/'] }]
+  assert.deepEqual(
+    placings.map((placing) => featuresOf({ placing })),
+    [['replace-spares'], [], []],
+  )
+})
 
 test("an older seed may take over an outbound member's order only if it is a rollout that includes an older agent", () => {
   const shuns = (seed: string, member: string, rollout?: object): boolean => {

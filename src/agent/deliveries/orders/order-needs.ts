@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { isUnnumbered } from '../../cluster/calls/compat/unnumbered-orders.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
-import type { Placing } from '../../transfer/data-plane/output-request.ts'
+import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
 import type { Steps } from './rolling/steps.ts'
 
 interface Flagged {
@@ -16,14 +16,16 @@ interface Flagged {
   readonly steps?: Steps
 }
 
-/** The fields that an order has in its `placing` and its `steps`. */
+/** The fields that an order has in its `placing` and its `steps`, without those that an older agent may ignore. */
 export function flagsOf({ placing, steps }: Flagged) {
-  return Object.keys({ ...placing, ...steps }) as Exclude<keyof Placing | keyof Steps, 'isUnprivileged'>[]
+  const flags = Object.keys({ ...placing, ...steps }).filter((flag) => !CHECK_FIELDS.some((field) => field === flag))
+  return flags as Exclude<keyof Placing | keyof Steps, 'isUnprivileged' | (typeof CHECK_FIELDS)[number]>[]
 }
 
 /** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
 export function featuresOf(order: Flagged): Feature[] {
-  return flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+  const flags = flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+  return order.placing?.replace === true && order.placing.spare !== undefined ? [...flags, 'replace-spares'] : flags
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { z } from 'zod'
 import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
+import { HAZARD_CODES } from '../../../core/lib/hazards/hazard-table.ts'
 import { priority } from '../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -15,11 +16,7 @@ const text = z.string()
 
 const headers = z.record(text, text).describe('for the source; they go to the seed that fetches, are never logged and never written down')
 const fresh = z.boolean().describe('read the source whole, even where it seems unchanged')
-const staleIfError = z
-  .boolean()
-  .describe(
-    'where the source of a URL cannot be reached, take the last content that it gave, with a warning; true by default, except with `fresh`',
-  )
+const staleIfError = z.boolean().describe('where the source of a URL cannot be reached, take the last content that it gave, with a warning')
 const sourceKey = text
   .min(1)
   .max(8192)
@@ -81,6 +78,8 @@ export const orderId = z
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
   .describe('an id of your own: the same id again gives the same order')
 
+export const allow = z.array(z.enum(HAZARD_CODES)).readonly().describe('the codes of hazards that are no reason to refuse this order')
+
 const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default the option delivery-timeout')
 
 /** An order to take a release back; by default in the batches of that release. */
@@ -98,6 +97,7 @@ export const undoOrder = z.strictObject({
   batch: stepWishes.batch,
   maxFailed: stepWishes.maxFailed,
   timeoutMs: optional(timeoutMs),
+  allow: optional(allow),
 })
 
 /** The fields that choose among the files of a source. */
@@ -106,6 +106,7 @@ export const choiceFields = {
   exclude: optional(
     z
       .array(text.regex(/^[^\r\n]*$/))
+      .refine((lines) => lines.length === 0 || lines.some((line) => line.trim() !== ''), 'every pattern is empty')
       .readonly()
       .describe("lines of a .gitignore, after those of the source's .polycastignore; excluded paths are neither sent nor removed"),
   ),
@@ -117,7 +118,7 @@ export const choiceFields = {
       .describe('paths relative to the source, which are sent as its only entries; the destination keeps its own mode, owner and time'),
   ),
   copyLinks: optional(z.boolean().describe('deliver the targets of symbolic links in place of the links')),
-  allowEmpty: optional(z.boolean().describe('deliver a source without files, or one that is all excluded, with no refusal or warning')),
+  allowEmpty: optional(z.boolean().describe('the same as source-empty in `allow`')),
 }
 
 /** The part of a placing that a client chooses. The rest follows from other fields of its order. */
@@ -128,7 +129,7 @@ export type SendOrder = z.output<typeof sendOrder>
 export const sendOrder = z.strictObject({
   source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, a content id, or name:NAME"),
   selector: text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names: role=web,zone=eu'),
-  dest: optional(text.max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
+  dest: optional(text.min(1).max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
   createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
   timeoutMs: optional(timeoutMs),
   rateBytesPerSec: optional(rateBytesPerSec),
@@ -149,11 +150,18 @@ export const sendOrder = z.strictObject({
   s3: optional(s3),
   hub: optional(hub),
   placing: optional(placing),
+  allow: optional(allow),
   ...choiceFields,
   uploaded: optional(
     z
-      .strictObject({ mode: z.int().min(0).max(0o777), modifiedAtMs: z.number().min(0).max(8.64e15) })
+      .strictObject({ mode: z.int().min(0).max(0o777), modifiedAtMs: z.number().min(-8.64e15).max(8.64e15) })
       .describe('the source is a content that the caller has uploaded from a path with these attributes; `exclude` has all its rules'),
+  ),
+  typedSource: optional(
+    text
+      .min(1)
+      .max(8192)
+      .describe("the caller's absolute path of the source, with a final slash if it was typed with one; by default `source`"),
   ),
   checkedAt: optional(
     z
@@ -163,11 +171,27 @@ export const sendOrder = z.strictObject({
       .describe('when the caller saw that nobody writes to the path, ms since 1970; a later change must be finished'),
   ),
   dryRun: optional(z.boolean().describe('change nothing: each receipt has a preview')),
-  here: optional(z.boolean().describe('this node is a receiver too if the selector matches it')),
-  requireAll: optional(z.boolean().describe('stopped members count too, and all absent members are waited for within the timeout')),
-  requireInventory: optional(z.boolean().describe('as `requireAll`, and machines of the inventory count however long they have been off')),
+  here: optional(
+    z
+      .boolean()
+      .describe(
+        'whether this node is a receiver if the selector matches it; by default it is, but under `all` only with `dest` or an upload',
+      ),
+  ),
+  requireAll: optional(
+    z
+      .boolean()
+      .describe('true: even machines that are long gone are waited for, also by a standing order; false: as absent-members in `allow`'),
+  ),
+  requireInventory: optional(z.boolean().describe('as `requireAll`, and the cluster must have an inventory')),
   ...stepWishes,
-  standing: optional(z.boolean().describe('members that come later get it too, until it is cancelled or a newer one replaces it')),
+  standing: optional(
+    z
+      .boolean()
+      .describe(
+        "members that come later get it too, until a newer one replaces it; by default as the destination's last order; false ends that one",
+      ),
+  ),
   id: optional(orderId),
 })
 
@@ -177,7 +201,7 @@ export const getOrder = z.strictObject({
   source: text.min(1).max(8192).describe('a URL, a content id or at least 8 digits of one, or name:NAME'),
   output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
   overwrite: optional(z.boolean().describe('replace an existing path; by default files are replaced and directories are not')),
-  digest: optional(text.max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
+  digest: optional(text.min(1).max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
   priority: optional(orderPriority),
   headers: optional(headers),
   fresh: optional(fresh),
@@ -185,5 +209,6 @@ export const getOrder = z.strictObject({
   sourceKey: optional(sourceKey),
   s3: optional(s3),
   hub: optional(hub),
+  allow: optional(allow),
   id: optional(orderId),
 })

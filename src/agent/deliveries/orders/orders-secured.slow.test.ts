@@ -122,7 +122,7 @@ test('when an agent alters or replays a signed order, the receiver detects it', 
   const stranger = new TrustFixture(trust.now).material('seed1', 'seed')
   const foreign = new OrderGuard(stranger, { now: () => trust.now, takesFromMembers: () => true })
   const words = { kind: 'delivery', id: 'x', origin: 'seed1', name: 'f', dest: 'f', createDirectories: false } as const
-  const forged = { ...unsigned, ...words, signed: foreign.sign(words, { selector: 'all' }) } as OfferParams
+  const forged = { ...unsigned, ...words, signed: foreign.sign({ ...words, placing: offer.placing }, { selector: 'all' }) } as OfferParams
   assert.match(await asked('web2', forged, 'seed1'), /not issued by this cluster/)
   bed.clock.advance(31 * DAY_MS)
   assert.match(await asked('web1', { attempt: 1, anewFrom: 1 }), /it was signed 31 days ago/)
@@ -217,7 +217,7 @@ test('a member that has fetched a private content from a seed keeps it from othe
 })
 
 test('a receiver that has not heard of a new authority accepts its orders if the known authority vouches for it', async (t) => {
-  const { bed, trust } = await secured(t, { seed1: {}, web1: {} })
+  const { bed, trust } = await secured(t, { seed1: { role: 'seed' }, web1: {} })
   const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'all' }
   const next = new TrustFixture(trust.now)
   const material = next.material('seed1', 'seed')
@@ -245,7 +245,7 @@ test('a member cannot get a private content by claiming that its own source has 
 })
 
 test('no order sends the keys of the node', async (t) => {
-  const { bed } = await secured(t, { seed1: {}, web1: {} })
+  const { bed } = await secured(t, { seed1: { role: 'seed' }, web1: {} })
   const data = bed.node('seed1').disk.directory
   await mkdir(join(data, 'trust'), { recursive: true })
   await symlink(join(data, 'trust'), join(bed.directory, 'innocent'))
@@ -261,7 +261,7 @@ test('no order sends the keys of the node', async (t) => {
 })
 
 test('a folder above the keys is sent only if the order itself excludes the data directory', async (t) => {
-  const { bed } = await secured(t, { seed1: {}, web1: {} })
+  const { bed } = await secured(t, { seed1: { role: 'seed' }, web1: {} })
   const data = bed.node('seed1').disk.directory
   const [source, name] = [dirname(data), basename(data)]
   await writeFile(join(source, '.polycastignore'), `/${name}/\n`)
@@ -312,7 +312,7 @@ test('a limited token sets no set-id bit and no foreign owner, even if the node 
 })
 
 test('a receiver writes the files of a limited token without privileges, and those of other signers as ordered', async (t) => {
-  const { bed, signer } = await secured(t, { seed1: {}, web1: {} })
+  const { bed, signer } = await secured(t, { seed1: { role: 'seed' }, web1: {} })
   const output = t.mock.method(bed.node('web1'), 'output')
   for (const by of [signer({ name: 'ci', role: 'deliver', destinations: ['tool'] }), signer({ name: 'ci', role: 'deliver' }), undefined]) {
     const order = { source: await bed.file('tool', randomBytes(KIB)), selector: 'name=web1', dest: 'tool' }
@@ -346,6 +346,19 @@ test("a limited token undoes only at its places, never to another group's releas
       await assert.rejects(bed.awaited(bed.of(node).cluster.command(standing.id, command, ci)), failsWith('order-refused'), command)
 })
 
+test('the standing order of a token serves latecomers for as long as the token is valid', async (t) => {
+  const { bed, signer, trust } = await secured(t, { seed1: { role: 'seed' }, web1: { role: 'web' } })
+  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', standing: true }
+  const { id } = await bed.of('seed1').send(order, false, 0, signer({ name: 'ci', role: 'deliver' }, 90 * DAY_MS))
+  const { createdAt, validUntil = 0 } = await bed.shown('web1', id, ({ state }) => state === 'standing')
+  assert.equal(Math.round((validUntil - createdAt) / DAY_MS), 90)
+  bed.clock.advance(40 * DAY_MS)
+  bed.guards.set('web2', new OrderGuard(trust.material('web2'), { now: () => bed.clock.now(), takesFromMembers: () => false }))
+  await bed.start('web2', { role: 'web' })
+  const { members, lapse } = await bed.shown('seed1', id, (info) => info.members[1]?.receipt !== undefined)
+  assert.deepEqual([members[1]!.receipt!.status, lapse], ['done', undefined])
+})
+
 test("a standing order outlives its token's expiry, and every node tells when and why it lapses", async (t) => {
   const { bed, signer, trust } = await secured(t, { seed1: { role: 'seed' }, web1: { role: 'web' } })
   const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', standing: true }
@@ -371,7 +384,7 @@ test("a standing order outlives its token's expiry, and every node tells when an
   assert.deepEqual(await lapses(), { removed: 'the certificate of cd was revoked' })
 
   bed.clock.advance(29 * DAY_MS)
-  assert.deepEqual(await lapses(), { removed: 'the certificate of cd was revoked', kept: 'it was signed more than 30 days ago' })
+  assert.deepEqual(await lapses(), { removed: 'the certificate of cd was revoked', kept: 'the certificate of its signer, ci, has expired' })
   bed.guards.get('seed1')!.use(new TrustFixture(bed.clock.now()).material('seed1', 'node'))
   const { kept: forgotten, own: demoted = '' } = await lapses()
   assert.equal(forgotten, "its signer's authority is no longer trusted")

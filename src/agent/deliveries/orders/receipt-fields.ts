@@ -10,13 +10,15 @@ const count = unlisted(bytes)
 const path = unlisted(z.string().max(4096))
 const member = unlisted(nodeName)
 const pathList = z.object({ count, paths: z.array(path).readonly().describe('only the first ones of a long list') })
+const rescued = pathList.extend({ folder: path.describe('each file has its whole path below it') })
 
 export const placedFiles = z.object({
   written: count.describe('new ones, and those that were replaced'),
   unchanged: count.describe('not touched, because they matched the source'),
   removed: count.describe('not in the source any more'),
   changedHere: count.describe('of those written: ones that somebody had changed on the machine since the last delivery'),
-  left: optional(pathList.describe('old files that could not be removed; the new version is in place all the same')),
+  rescued: optional(rescued.describe("the machine's own and edited files that were replaced or removed, and are kept in a folder")),
+  left: optional(pathList.describe('old files that were moved out of the way, and could not be removed')),
   opened: optional(pathList.describe('files and directories that more users may read than before')),
   found: optional(count.describe('of those unchanged: ones that were in place although this member had not written them')),
   writtenBy: optional(member.describe('another member that shares the destination, and has written the files')),
@@ -35,11 +37,9 @@ export const preview = z.object({
   removed: pathList,
   unchanged: count,
   lackingBytes: bytes.describe('bytes that are not in their place yet; fewer may travel'),
-  left: optional(pathList.describe('old files that cannot be removed')),
+  rescued: optional(rescued.describe("the machine's own and edited files that would be kept, in a new folder below this one")),
+  left: optional(pathList.describe('old files that would be moved out of the way, and cannot be removed')),
   opened: optional(pathList.describe('files and directories that more users could read than before')),
-  warning: optional(
-    unlisted(z.string().max(8192)).describe('set if --delete would remove most of a directory that no delivery has written'),
-  ),
 })
 
 /** How a delivery ended for one member. */

@@ -1,17 +1,15 @@
 /** Shows a delivery: its state, its members and its events, as they follow from its order. */
 import { allowedFailures } from '../../../core/delivery/coordinator/batches.ts'
 import type { MemberProgress } from '../../../core/delivery/coordinator/coordinator-types.ts'
-import { isAbsent, isDeclined, shortfallOf } from '../../../core/delivery/receipt.ts'
+import { isAbsent, isDeclined, shortfallOf, wasOff } from '../../../core/delivery/receipt.ts'
 import { deserialiseError, fail, serialiseError } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
+import { listOf } from '../../cluster/membership/selector.ts'
 import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo } from './delivery-info.ts'
 import type { OrderRecord, ShownOrder } from './ledger/ledger-records.ts'
 
 /** The fields of an order that its receipts and its state depend on. */
 export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'givenAt' | 'totalBytes'>
-
-/** The most members that a warning names. */
-export const MAX_DEPARTED = 20
 
 /** The state of a delivery that has ended, or of one that runs. */
 export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'paused' | 'standing'> {
@@ -28,7 +26,13 @@ const READ_AGAIN = 'The source was read again during the delivery, so members th
 /** Why an ended delivery isn't done: undefined if it is. */
 export function partialError(order: ReceivedOrder): PolycastError | undefined {
   const shortfall = shortfallOf(Object.entries(order.members))
-  return shortfall && fail('delivery-partial', shortfall)
+  return shortfall && fail('delivery-partial', { ...shortfall, ...adviceFor(Object.values(order.members)) })
+}
+
+/** If members have failed only because they were off, the advice tells how to go on without them. */
+function adviceFor(receipts: readonly (Receipt | null)[]): { variant?: 'off' } {
+  const failed = receipts.filter((receipt) => receipt?.status !== 'done')
+  return failed.length > 0 && failed.every((receipt) => receipt !== null && wasOff(receipt)) ? { variant: 'off' } : {}
 }
 
 /** The size of the content, as far as it is known. */
@@ -46,15 +50,11 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...(order.archive?.warnings ?? []),
     ...(order.warnings ?? []),
     ...(source.kind === 'path' && order.anewFrom !== undefined ? [READ_AGAIN] : []),
-    ...absenceWarning(order, order.stopped, `Not included${order.standing === undefined ? '' : ' yet'}, because they are stopped`),
-    ...absenceWarning(order, order.departed, 'Not included, because they have left the cluster'),
-    ...absenceWarning(order, order.unlisted, `Not included${order.standing === undefined ? '' : ' yet'}, because they are absent`),
-    ...revokedWarning(order),
+    ...(order.leftOutBecause === undefined ? [] : [`${order.leftOut} only gives the order, because ${order.leftOutBecause}.`]),
+    ...unmatchedWarning(order),
     ...platformWarning(order),
     ...shadowWarning(order),
-    ...localNameWarning(order),
     ...priorityWarning(order),
-    ...(order.unshared ?? []).map(unsharedWarning),
   ]
   return {
     id: order.id,
@@ -89,7 +89,7 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...(warnings.length === 0 ? {} : { warnings }),
     ...(order.requiresAll === true && { requiresAll: true }),
     ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),
-    ...(order.isHereForbidden && { isHereForbidden: true }),
+    ...offFields(order),
     ...(error === undefined ? {} : { error }),
     members: Object.keys(order.members)
       .toSorted()
@@ -97,31 +97,33 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
   }
 }
 
-function unsharedWarning(path: string): string {
-  return `The release before had --shared ${path}, and this one does not: files written there are removed with the release.`
+/** The machines that lack the content because they are off, and are no failure. */
+function offFields(order: ShownOrder): Pick<DeliveryInfo, 'owed' | 'skipped'> {
+  const { stopped = [], members, standing, ended } = order
+  const waiting = Object.keys(members).filter((name) => isOwed(order, members[name]!))
+  const names = [...new Set([...stopped.filter((name) => !Object.hasOwn(members, name)), ...waiting])].toSorted()
+  if (names.length === 0) return {}
+  return standing === undefined ? { skipped: names } : ended === undefined ? { owed: names } : {}
 }
 
-/** The warning about absent members. A member that was named, or came back in time, has a receipt and is left out of it. */
-function absenceWarning({ members }: ShownOrder, absent: readonly string[] | undefined, words: string): string[] {
-  if (absent === undefined) return []
-  const names = absent.slice(0, MAX_DEPARTED).filter((name) => !Object.hasOwn(members, name))
-  const others = absent.length > MAX_DEPARTED ? ' and others' : ''
-  return names.length === 0 ? [] : [`${words}: ${names.toSorted().join(', ')}${others}.`]
+function isOwed({ standing, ended, requiresAll, rollout }: ShownOrder, receipt: Receipt | null): boolean {
+  const isExcused = standing !== undefined && ended === undefined && requiresAll !== true && rollout?.skipsAbsent === true
+  return isExcused && receipt !== null && wasOff(receipt)
 }
 
-function revokedWarning({ revoked = [], members }: ShownOrder): string[] {
-  const names = revoked.slice(0, MAX_DEPARTED).filter((name) => members[name]?.status !== 'done')
-  const others = revoked.length > MAX_DEPARTED ? ' and others' : ''
-  return names.length === 0 ? [] : [`Not included, because they were revoked: ${names.toSorted().join(', ')}${others}.`]
+/** Whether every member of a delivery has the content, or is off and gets it on its return. */
+export function isOnlyOwed({ members, owed }: DeliveryInfo): boolean {
+  const names = new Set(owed)
+  return members.every(({ name, receipt }) => receipt?.status === 'done' || names.has(name))
+}
+
+function unmatchedWarning({ unmatched }: ShownOrder): string[] {
+  return unmatched === undefined ? [] : [`At the time of the order, no machine had ${listOf(unmatched)}.`]
 }
 
 function priorityWarning({ priority, ignoringPriority: names }: ShownOrder): string[] {
   if (names === undefined) return []
-  return [`These members ignore the priority ${priority}, because their agents are too old: ${listOf(names.toSorted())}.`]
-}
-
-function listOf(names: readonly string[]): string {
-  return names.slice(0, MAX_DEPARTED).join(', ') + (names.length > MAX_DEPARTED ? ' and others' : '')
+  return [`These members ignore the priority ${priority}, because their agents are too old: ${listOf(names)}.`]
 }
 
 function platformWarning({ name, members }: ShownOrder): string[] {
@@ -134,6 +136,7 @@ function platformWarning({ name, members }: ShownOrder): string[] {
   ]
 }
 
+/** A receipt has `shadowedBy` if the order allows that, or if its agent is older than 0.7.0. */
 function shadowWarning({ members, steps }: ShownOrder): string[] {
   const receipts = Object.values(members).filter((receipt) => receipt?.shadowedBy !== undefined)
   if (receipts.length === 0) return []
@@ -143,13 +146,6 @@ function shadowWarning({ members, steps }: ShownOrder): string[] {
   return [
     `On ${names}, podman still takes the short name for another image, ${receipts[0]!.shadowedBy}. Remove that name there, or send the new image under it with --as.`,
   ]
-}
-
-/** Warns of an image named `localhost/…`, as podman names its own builds. Engines ask no mirror for those names. */
-function localNameWarning({ steps }: ShownOrder): string[] {
-  const image = steps?.images?.find(({ name }) => name.startsWith('localhost/'))
-  if (image === undefined || steps?.load !== undefined) return []
-  return [`Engines ask no mirror for ${image.name}. Send it with --as and another name, or with --load.`]
 }
 
 export function shownRollout({ rollout, ended }: ShownOrder): { rollout?: RolloutInfo } {
@@ -176,7 +172,7 @@ function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: D
   }
   // Members that are off, take no upgrades or have a newer order are not the reason for a pause.
   const isSkipped = (receipt: Receipt): boolean =>
-    standing !== 'through' && (isDeclined(receipt) || (rollout?.skipsAbsent === true && isAbsent(receipt)))
+    standing === 'through' ? isOwed(order, receipt) : isDeclined(receipt) || (rollout?.skipsAbsent === true && isAbsent(receipt))
   const failed = Object.entries(members).filter(([, receipt]) => receipt !== null && receipt.status !== 'done' && !isSkipped(receipt))
   const partial =
     standing === 'through' || rollout?.pausedBy === 'failures' ? partialError({ ...order, members: Object.fromEntries(failed) }) : undefined
@@ -189,17 +185,19 @@ function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: D
   if (superseded !== undefined && failed.length === 0) return { state: 'paused', error: serialiseError(deserialiseError(superseded)) }
   const isFirstDue = order.steps?.once !== undefined && Object.values(members).every((receipt) => receipt?.status !== 'done')
   const allowed = allowedFailures(rollout, counts.members, isFirstDue)
-  const variant = order.steps?.program && { variant: 'upgrade' as const }
+  const variant = order.steps?.program ? { variant: 'upgrade' as const } : adviceFor(failed.map(([, receipt]) => receipt))
   return { state: 'paused', error: serialiseError(fail('delivery-paused', { ...counts, id, allowed, ...variant })) }
 }
 
 /**
  * The last event that a follower gets, or undefined while there is more to follow. A command stops waiting when failures have paused the
  * delivery. For a standing order it waits for every present member, including one that has failed and is being tried again.
+ * With `lacksTrials`, a standing rollout can only go on when members that are off return.
  */
-export function lastEventOf(delivery: DeliveryInfo): DeliveryEvent | undefined {
+export function lastEventOf(delivery: DeliveryInfo, lacksTrials = false): DeliveryEvent | undefined {
   const { state, error } = delivery
   if (error !== undefined) return { event: 'error', error, delivery }
+  if (lacksTrials && state === 'running') return { event: 'done', delivery }
   const isServing = state === 'standing' && delivery.members.some(({ receipt }) => receipt === undefined)
   return state === 'running' || state === 'paused' || isServing ? undefined : { event: 'done', delivery }
 }

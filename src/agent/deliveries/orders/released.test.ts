@@ -13,7 +13,9 @@ test('deliveries that have ended listen to nothing any more, and wait for nothin
   /** Orders deliveries to live and to dead members, and waits for their end. */
   const order = async (count: number): Promise<void> => {
     for (let k = 0; k < count; k++) {
-      const delivery = await bed.of('n1').send({ source, selector: 'name=n2,name=gone1,name=gone2', dest: `f${k}`, timeoutMs: 300 })
+      const delivery = await bed
+        .of('n1')
+        .send({ source, selector: 'name=n2,name=gone1,name=gone2', dest: `f${k}`, timeoutMs: 300, allow: ['selector-unmatched'] })
       await passUntil(bed.clock, () => delivery.info().state !== 'running')
     }
   }

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict'
-import { open, utimes } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../../transfer/data-plane/data-plane.ts'
 import { fail } from '../../base/errors.ts'
 import type { FakeNode } from '../contents/testing/fake-node.ts'
 import { Bed, failsWith, receiptOf } from './testing/test-bed.ts'
-import { passUntil } from '../../base/testing/test-time.ts'
+import { passUntil, until } from '../../base/testing/test-time.ts'
+
+const LINUX = { skip: process.platform !== 'linux' }
 
 /** Intercepts a node's calls of `publish`, and returns the published contents. */
 function onPublish(
@@ -122,28 +124,39 @@ test('when a path changes after the caller has checked it, the order accepts onl
   )
 })
 
-test('an order with --times warns of a file from before 1970, also when the file is known', async (t) => {
+test('a file with a writer is sent once that has finished, or else refused, also when the file is known', LINUX, async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
-  const source = await bed.file('photo', Buffer.from('x'))
-  await utimes(source, new Date('1965-07-13'), new Date('1965-07-13'))
-  assert.equal((await bed.send('n1', { source, selector: 'all' })).warnings, undefined)
-  assert.deepEqual((await bed.send('n1', { source, selector: 'all', placing: { times: true } })).warnings, [
-    `--times cannot keep dates before 1970, so ${source} is dated 1970-01-01 on the members.`,
-  ])
+  const source = await bed.file('dump', Buffer.from('whole'))
+  const order = { source, selector: 'name=n2', dest: 'dump' }
+  const reader = await open(source, 'r')
+  t.after(() => reader.close())
+  assert.equal((await bed.send('n1', order)).state, 'done')
+  const writer = await open(source, 'w')
+  t.after(() => writer.close())
+  await writer.write('ha')
+  const refusals = [order, { ...order, dryRun: true }].map((one) => assert.rejects(bed.of('n1').send(one), failsWith('source-open')))
+  await Promise.all(refusals)
+  assert.equal(String(await bed.delivered('n2', 'dump')), 'whole')
+  const allowed = await bed.send('n1', { ...order, allow: ['source-open'] })
+  assert.deepEqual([allowed.state, allowed.warnings], ['done', undefined])
+  const sending = bed.send('n1', order)
+  await writer.write('lves')
+  await writer.close()
+  assert.equal((await sending).state, 'done')
+  assert.equal(String(await bed.delivered('n2', 'dump')), 'halves')
 })
 
-test(
-  'an order warns of a file that is open for writing, also when the file is known',
-  { skip: process.platform !== 'linux' },
-  async (t) => {
-    const bed = await Bed.open(t, ['n1', 'n2'])
-    const source = await bed.file('dump', Buffer.from('x'))
-    const reader = await open(source, 'r')
-    t.after(() => reader.close())
-    assert.equal((await bed.send('n1', { source, selector: 'all' })).warnings, undefined)
-    const writer = await open(source, 'a')
-    t.after(() => writer.close())
-    const { state, warnings } = await bed.send('n1', { source, selector: 'all' })
-    assert.deepEqual([state, warnings], ['done', [`${source} is open for writing, so the members may get it half written.`]])
-  },
-)
+test('a file that was sent with a writer is read again, because a write through mmap can keep its stamp', LINUX, async (t) => {
+  const bed = await Bed.open(t, ['n1', 'n2'])
+  const inputs = onPublish(bed.node('n1'), (published) => published)
+  const source = await bed.file('db', Buffer.from('pages'))
+  const writer = await open(source, 'r+')
+  t.after(() => writer.close())
+  const { ctimeMs } = await writer.stat()
+  // A stamp is never recorded within a tick of the file's last change.
+  await until(() => Date.now() - ctimeMs > 50)
+  await bed.send('n1', { source, selector: 'name=n2', allow: ['source-open'] })
+  await writer.close()
+  await bed.send('n1', { source, selector: 'name=n2' })
+  assert.equal(inputs.length, 2)
+})

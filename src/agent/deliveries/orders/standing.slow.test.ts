@@ -77,8 +77,8 @@ test('a dead member does not make a broken release stand, and an undo names a me
   await bed.shown('ci', (await site.release('ci', 'v3', { standing: true })).id, ({ state }) => state === 'failed')
   await bed.shown('ci', good.id, has('web1'))
   const undo = await bed.awaited(bed.of('ci').orders.undo(good.id, {}))
-  const { error, members } = await bed.shown('ci', undo.id, (info) => info.state === 'standing')
-  assert.deepEqual([error?.code, members.map(({ receipt }) => receipt?.status)], ['delivery-partial', ['done', 'unreachable']])
+  const { error, members, owed } = await bed.shown('ci', undo.id, (info) => info.state === 'standing')
+  assert.deepEqual([error, members.map(({ receipt }) => receipt?.status), owed], [undefined, ['done'], ['web2']])
   assert.equal(site.versions, 'v1 v2')
   await site.startWeb('web2')
   await bed.shown('ci', undo.id, has('web1,web2'))
@@ -127,12 +127,17 @@ test('a standing order is not done because an absent member returns while older 
   const events: string[] = []
   delivery.follow(({ event }) => events.push(event))
   await passUntil(bed.clock, () => finish !== undefined)
-  bed.cluster.pieceGate = () => new Promise(() => undefined)
+  let release = (): void => undefined
+  const held = new Promise<void>((resolve) => (release = resolve))
+  bed.cluster.pieceGate = () => held
   await bed.start('web2', { role: 'web' })
-  await bed.shown('ci', delivery.id, ({ error }) => error === undefined)
+  await bed.shown('ci', delivery.id, ({ members }) => members.length === 2)
   finish!(undefined)
-  await until(() => events.includes('done') || events.includes('error'))
-  assert.equal(events.at(-1), 'error')
+  await bed.shown('ci', delivery.id, ({ members }) => members[1]?.state === 'receiving')
+  assert.ok(!events.includes('done'), 'the member is back, so it is not merely owed the content')
+  release()
+  await passUntil(bed.clock, () => events.includes('done'))
+  assert.ok(has('web1,web2')(delivery.info()))
 })
 
 test('following a standing order ends only when each present member has a receipt', async (t) => {

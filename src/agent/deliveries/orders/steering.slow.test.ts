@@ -91,21 +91,11 @@ test('an undo at a plain member is refused before it begins, unless the members 
   assert.equal(undo.info().state, 'done')
 })
 
-test('a delivery says whether its token could have included the ordering node', async (t) => {
+test('if a token may not deliver to the ordering node, the refusal tells how to leave that out', async (t) => {
   const { bed, signer } = await secured(t, { seed1: { role: 'seed' }, web1: { role: 'web' } })
-  const source = await bed.file('f', Buffer.from('f'))
-  const alone = (token: typeof WIDE): Promise<unknown> => bed.of('seed1').send({ source, selector: 'role=seed' }, false, 0, signer(token))
-  await assert.rejects(alone(WIDE), { code: 'selector-empty', advice: /--here includes it/ })
-  await assert.rejects(alone(NARROW), { code: 'selector-empty', advice: /^List the members/ })
-  const shownFor = async (token: typeof WIDE): Promise<unknown> => {
-    const { leftOut, isHereForbidden } = (await bed.of('seed1').send({ source, selector: 'all' }, false, 0, signer(token))).info()
-    return [leftOut, isHereForbidden]
-  }
-  assert.deepEqual(
-    [await shownFor(WIDE), await shownFor(NARROW)],
-    [
-      ['seed1', undefined],
-      ['seed1', true],
-    ],
-  )
+  const order = { source: await bed.file('f', Buffer.from('f')), selector: 'all', dest: 'app/f' }
+  const send = (more: object, token: typeof WIDE) => bed.of('seed1').orders.send({ ...order, ...more }, false, 0, signer(token))
+  await assert.rejects(send({}, NARROW), { code: 'order-refused', advice: /--no-here/ })
+  assert.equal((await send({ here: false }, NARROW)).info().leftOut, 'seed1')
+  assert.equal((await send({}, WIDE)).info().members.length, 2)
 })

@@ -25,8 +25,8 @@ export interface Switched {
   switchedBy?: string
   /** The files of the release that its folder lacks, or has with other bytes. */
   differingFiles?: number
-  /** Names the old releases that could not be removed. */
-  warning?: string
+  /** Sentences about rescued files, and about old releases that could not be removed. */
+  warnings?: readonly string[]
   /** hook-failed, or release-missing if the check after the switch did not find the release in use. */
   error?: PolycastError
 }
@@ -41,7 +41,12 @@ export async function conclude(workspace: Workspace, ended: Switch, hasBefore: b
   const isLatest = ended === history.switches.at(-1)
   const isFollowing = isOthers(workspace, ended) && ended.state === 'done'
   if (isLatest && ended.state === 'done') await noteLeft(workspace, ended)
-  const warning = await tidy(workspace)
+  const stuck = await tidy(workspace)
+  const warnings = [...(history.untold ?? []), ...(stuck === undefined ? [] : [stuck])]
+  if (history.untold !== undefined) {
+    delete history.untold
+    await noteHistory(workspace)
+  }
   const hook = !isFollowing
     ? ended.hook
     : isLatest
@@ -51,7 +56,7 @@ export async function conclude(workspace: Workspace, ended: Switch, hasBefore: b
   const switched = {
     ...(await inUse(workspace)),
     ...(previousPath === undefined ? {} : { previousPath }),
-    ...(warning === undefined ? {} : { warning }),
+    ...(warnings.length > 0 && { warnings }),
     ...(hook === undefined ? {} : { hook }),
     ...(rollbackHook === undefined ? {} : { rollbackHook }),
     ...(isOthers(workspace, ended) && member !== undefined && { switchedBy: member }),

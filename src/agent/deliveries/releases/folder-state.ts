@@ -5,7 +5,6 @@
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
-import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { differencesAt, type Depth } from '../../../outputs/differences.ts'
 import { closing } from '../../../outputs/disk/closing.ts'
 import { NOT_ORDERED } from '../../../outputs/disk/rights.ts'
@@ -13,7 +12,7 @@ import { nativePath } from '../../../outputs/native-path.ts'
 import { explainError } from '../../base/errno.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import { fail } from '../../base/errors.ts'
-import type { Folder } from './history.ts'
+import { fileOf, type Folder } from './history.ts'
 import { linkTo } from './release-layout.ts'
 import type { Workspace } from './workspace.ts'
 import { pooled } from '../../../outputs/mounts/pool-calls.ts'
@@ -40,7 +39,7 @@ const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
  */
 export async function stateOf({ layout, records }: Workspace, folder: Folder, depth: Depth): Promise<FolderState> {
   const path = layout.pathOf(linkTo(folder.name))
-  const { file = '' } = (parseJson(folder.form) ?? {}) as { file?: string }
+  const file = fileOf(folder)
   const differences = await differencesAt(join(path, file), records, depth)
   if (differences === undefined) {
     const { files: total = 0 } = folder

@@ -57,7 +57,7 @@ test("a colleague's link `shared` is followed only to a directory that the group
   fs.lchownSync(bed.at('shared'), COLLEAGUE, 0)
   await bed.stage('v1')
   const content = { write: bed.writer(versionOf('v1')), samples: async function* () {} }
-  const ready = (): Promise<unknown> => bed.releases.ready(bed.place, bed.order('v1', { shared: ['version'] }), content)
+  const ready = (): Promise<unknown> => bed.releases.ready(bed.place, bed.order('v1', { shared: ['lib/'] }), content)
   await assert.rejects(ready(), /link of the user 4322/)
   // A login other than root has a rule of its own.
   const effective = t.mock.method(process as { geteuid(): number }, 'geteuid', () => COLLEAGUE + 1)
@@ -66,5 +66,5 @@ test("a colleague's link `shared` is followed only to a directory that the group
   assert.deepEqual(fs.readdirSync(target), [])
   fs.chmodSync(target, 0o770)
   await ready()
-  assert.deepEqual(fs.readdirSync(target), ['version'])
+  assert.deepEqual(fs.readdirSync(target), ['lib'])
 })

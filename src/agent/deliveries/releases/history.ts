@@ -2,6 +2,7 @@
  * The history of one destination: the folders that the agent made, the deliveries that wait, and each switch of the link
  * (docs/specs/18-releases.md). It is plain data; release-layout.ts reads and writes its file.
  */
+import { parseJson } from '../../../core/lib/unknown-values.ts'
 import type { PlacedFiles } from '../../../outputs/placing.ts'
 import { lazySchema } from '../../base/lazy-schema.ts'
 import type { LazySchema } from '../../base/lazy-schema.ts'
@@ -28,6 +29,10 @@ export interface Folder {
   isHalfBuilt?: boolean | undefined
   /** The paths that have become shared since the folder was made. It may have files of its own there. */
   shared?: string[] | undefined
+  /** `current` has never led to it, so no application has written there. */
+  isUnused?: boolean | undefined
+  /** When its content was last written, in milliseconds since 1970. */
+  writtenAt?: number | undefined
 }
 
 /** A delivery that waits for its switch. */
@@ -69,6 +74,8 @@ export interface History {
   folders: Folder[]
   staged: Staged[]
   switches: Switch[]
+  /** Sentences about rescued files, until a receipt has them. */
+  untold?: string[] | undefined
 }
 
 /** How many deliveries may wait at one destination. Beyond that, the oldest loses its folder. */
@@ -79,9 +86,20 @@ const MAX_STANDING = 100
 const MAX_RECENT = 32
 /** The latest switches keep the output of their hooks. */
 const MAX_WITH_OUTPUT = 8
+/** Beyond this, the oldest sentence about rescued files is only in the log. */
+const MAX_UNTOLD = 8
 
 export function emptyHistory(): History {
   return { version: 1, folders: [], staged: [], switches: [] }
+}
+
+/** The name of a folder's single file; empty if the content is a directory. */
+export function fileOf({ form }: Folder): string {
+  return ((parseJson(form) ?? {}) as { file?: string }).file ?? ''
+}
+
+export function noteUntold(history: History, sentence: string): void {
+  history.untold = [...(history.untold ?? []), sentence].slice(-MAX_UNTOLD)
 }
 
 /** The deliveries that switched and were not taken back, oldest first. */
@@ -162,9 +180,12 @@ export const historySchema: LazySchema<History> = lazySchema((z) => {
         missingWhenLeft: count.optional(),
         alteredByHooks: z.array(z.string()).optional(),
         isHalfBuilt: z.boolean().optional(),
+        isUnused: z.boolean().optional(),
+        writtenAt: z.number().optional(),
         shared: z.array(z.string().refine((path) => !path.split('/').includes('..'))).optional(),
       }),
     ),
+    untold: z.array(z.string()).optional(),
     staged: z.array(z.object({ deliveryId: z.string(), folder, isWritten: z.boolean(), files, members: z.array(z.string()).optional() })),
     switches: z.array(
       z.object({

@@ -4,12 +4,13 @@
  * An order names a hook, and the node's own configuration has its command. Values from the network reach the command as variables of
  * its environment only, so the shell never reads them as code.
  */
+import { normalize, resolve } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { runScript } from '../../base/script.ts'
 import type { ScriptEnd } from '../../base/script.ts'
-import { anchored } from './hook-command.ts'
+import { alsoInRelease, anchored, programsIn, stoppingAtFailure } from './hook-command.ts'
 import { HOOK_VARIABLES, parseHook } from './hook-spec.ts'
 import type { HookResult } from './hook-result.ts'
 
@@ -45,6 +46,8 @@ export interface HookSettings {
   readonly timeoutMs: number
   /** The environment of the commands, before the call's variables are added. */
   readonly environment: Readonly<Record<string, string | undefined>>
+  /** The commands come from the sender of the release, as over ssh. So a program of the release may take the place of the machine's. */
+  readonly areSendersOwn?: boolean
 }
 
 type HookEnd = Pick<ScriptEnd, 'result' | 'output'> & Partial<ScriptEnd>
@@ -72,12 +75,19 @@ export class ShellHooks implements Hooks {
     const script = scriptsOf(settings).get(name)
     if (script === undefined) return { name, output: '', durationMs: 0, problem: 'is not in the configuration any more' }
     const startedAt = performance.now()
+    const [own, directory] = [workingDirectory(), call.isRelease && (call.directory ?? call.path)]
+    const programs = directory === undefined ? [] : programsIn(script, own)
+    const doubled = programs.length === 0 ? [] : await alsoInRelease(programs, own, directory!)
+    if (this.#isClosed) throw fail('shutting-down', {})
+    // The agent's file may be an old checkout. The release's would let a sender replace a command of the configuration.
+    if (doubled.length > 0 && settings.areSendersOwn !== true)
+      return { name, output: '', durationMs: 0, problem: ambiguity(doubled[0]!, own) }
+    const onlyOwn = programs.filter((one) => !doubled.includes(one))
     const abort = new AbortController()
-    const agentDirectory = workingDirectory()
     const running = runScript({
       // Sending stdout and stderr through one pipe keeps their lines in order.
-      script: `exec 2>&1; ${call.isRelease === true ? anchored(script, agentDirectory) : script}`,
-      directory: call.isRelease && (call.directory ?? call.path),
+      script: `exec 2>&1; ${stoppingAtFailure(anchored(script, own, onlyOwn))}`,
+      directory,
       environment: { ...settings.environment, ...variablesOf(call) },
       input: new Uint8Array(0),
       timeoutMs: settings.timeoutMs,
@@ -102,6 +112,12 @@ export class ShellHooks implements Hooks {
     for (const abort of this.#running.keys()) abort.abort()
     await Promise.all(this.#running.values())
   }
+}
+
+/** Words that follow the name of a hook. */
+function ambiguity(program: string, directory: string): string {
+  const advice = `in the option hooks, write "$POLYCAST_PATH"/${normalize(program)} or ${resolve(directory, program)}`
+  return `was not run, because both the release and the agent's directory have ${program} (${advice})`
 }
 
 function workingDirectory(): string {

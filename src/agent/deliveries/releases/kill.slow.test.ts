@@ -23,7 +23,11 @@ function runUntilKilled(jobs: readonly Job[]): number[] {
 async function killedAtEachStep(context: TestContext, before: string[], job: Pick<Job, 'action' | 'version'>): Promise<string[]> {
   const top = fastDirectory(context)
   const model = new Bed(join(top, 'model'))
+  // The model is dated ahead of its copies, whose files would otherwise count as written by the machine, and be rescued.
+  const later = Date.now() + 3_600_000
+  const clock = context.mock.method(Date, 'now', () => later)
   for (const version of before) await model.deliver(version)
+  clock.mock.restore()
   const jobAt = (haltAt: number): Job => {
     const directory = join(top, String(haltAt))
     fs.cpSync(join(top, 'model/root'), join(directory, 'root'), { recursive: true, verbatimSymlinks: true })

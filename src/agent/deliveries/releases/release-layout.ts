@@ -4,7 +4,8 @@
  *     DEST/current                    a link to the release in use
  *     DEST/releases/NAME              a folder per content
  *     DEST/shared/PATH                the files that all releases link to
- *     DEST/rescued/NAME/PATH          the application's files from a removed folder (own-files.ts)
+ *     DEST/rescued/NAME/PATH          the application's files from a removed folder  (release-rescue.ts)
+ *     DEST/.polycast-built-NAME       the products of a folder's hook `before` (hook-products.ts)
  *     DEST/.polycast-releases.json    the history
  *
  * DEST is opened once and checked against the roots. All writes and removals go through the opened directory and follow no link, so a
@@ -40,6 +41,8 @@ import { pooled } from '../../../outputs/mounts/pool-calls.ts'
 export const SHARED = 'shared'
 /** The new link, until it is renamed. */
 const NEXT = '.polycast-current'
+const PRODUCTS = '.polycast-built-'
+export const MAY_WRITE = 0o200
 /** The limits of history.ts keep the file far below this. */
 const MAX_HISTORY_BYTES = 4 * 1024 * 1024
 const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
@@ -131,10 +134,24 @@ export class Layout {
   }
 
   /** Replaces the history durably. It holds the output of hooks, so only the agent's user and a group that shares DEST may read it. */
-  async writeHistory(history: History): Promise<void> {
+  writeHistory(history: History): Promise<void> {
+    return this.#replace(HISTORY, Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`))
+  }
+
+  /** Undefined if the notes are missing or cannot be read. The products then count as the machine's own files. */
+  readProducts(folder: string): Promise<Buffer | undefined> {
+    const opening = pooled.open(this.#dest.at(PRODUCTS + folder), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    return closing(opening, (handle) => handle.readFile()).catch(() => undefined)
+  }
+
+  /** Without bytes the notes are removed. */
+  writeProducts(folder: string, bytes: Uint8Array | undefined): Promise<void> {
+    return bytes === undefined ? pooled.rm(this.#dest.at(PRODUCTS + folder), { force: true }) : this.#replace(PRODUCTS + folder, bytes)
+  }
+
+  async #replace(name: string, bytes: Uint8Array): Promise<void> {
     await this.#lock?.confirm()
-    const [path, bytes] = [this.#dest.textAt(HISTORY), Buffer.from(`${JSON.stringify(history, undefined, 1)}\n`)]
-    await writeAside(path, async (file) => {
+    await writeAside(this.#dest.textAt(name), async (file) => {
       if (this.#group !== undefined) await showToGroup(file)
       await file.writeFile(bytes)
     })
@@ -269,10 +286,11 @@ export class Layout {
     })
   }
 
-  /** Removes the new link and the new histories that a crash left before their rename. */
+  /** Removes the new link and the new files that a crash left before their rename. */
   async removeLeftovers(): Promise<void> {
     for (const name of await namesIn(this.#dest.at('.')))
-      if (name === NEXT || name.startsWith(`${HISTORY}.new-`)) await pooled.unlink(this.#dest.at(name))
+      if (name === NEXT || ((name.startsWith(HISTORY) || name.startsWith(PRODUCTS)) && name.includes('.new-')))
+        await pooled.unlink(this.#dest.at(name))
   }
 
   /** Runs `work` in a directory below DEST. Missing directories on the way get the given rights. Errors: release-in-the-way. */
@@ -286,6 +304,16 @@ export class Layout {
       return closing(parent.child(name), (child) => enter(child, rest))
     }
     return enter(this.#dest, path.split('/'))
+  }
+
+  /** As `inDirectory`. If the directory is this user's and read-only, it is writable meanwhile. */
+  inWritable(path: string, rights: OrderedRights, work: (directory: Directory) => Promise<void>): Promise<void> {
+    return this.inDirectory(path, rights, async (directory) => {
+      const { mode, uid } = await pooled.stat(directory.at('.'))
+      if ((mode & MAY_WRITE) !== 0 || uid !== process.geteuid?.()) return work(directory)
+      await pooled.chmod(directory.at('.'), (mode & 0o7777) | MAY_WRITE)
+      await work(directory).finally(() => pooled.chmod(directory.at('.'), mode & 0o7777))
+    })
   }
 
   /** Lets the group add entries to one of this user's directories at the top, if the group may enter it. */

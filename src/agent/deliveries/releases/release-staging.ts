@@ -4,11 +4,12 @@ import type { PlacedFiles, Placing } from '../../../outputs/placing.ts'
 import { plainName } from '../../../outputs/plain-name.ts'
 import { CURRENT, linksOutOf } from '../../../outputs/release-links.ts'
 import { orderedRights } from '../../../outputs/disk/rights.ts'
-import { restorePrograms } from './folder-state.ts'
+import { restorePrograms, stateOf } from './folder-state.ts'
 import { MAX_STAGED, switchOf, unstage } from './history.ts'
 import type { Folder, Staged } from './history.ts'
 import { linkTo } from './release-layout.ts'
-import { barePath } from './shared-paths.ts'
+import { barePath } from '../../../core/delivery/destination/shared-names.ts'
+import { rescueEdits, rescueFiles } from './release-rescue.ts'
 import type { Workspace } from './workspace.ts'
 
 /** The release that a delivery asks for. */
@@ -28,6 +29,8 @@ export interface ReleaseOrder {
   shared?: readonly string[]
   /** For an undo: the delivery that it takes back. */
   undoes?: string
+  /** A standing order brings back missing files. */
+  isRepair?: boolean
   /** Releases that stay on the disk; 3 by default. */
   keep?: number
 }
@@ -82,15 +85,18 @@ export async function stage(workspace: Workspace, order: ReleaseOrder, write: Wr
 
 /** Writes the content into a folder that is not in use. The caller writes the history. */
 export async function fill(
-  { layout }: Workspace,
+  workspace: Workspace,
   folder: Folder,
   order: ReleaseOrder,
   write: WriteContent,
 ): Promise<PlacedFiles | undefined> {
+  const { layout } = workspace
+  await rescueBeforeWrite(workspace, folder, order, false)
   const [path, current] = [linkTo(folder.name), CURRENT].map((link) => contentPath(layout.pathOf(link), order)) as [string, string]
   const files = await write(path, { spared: order.shared?.map(barePath) ?? [], isInUse: false, similar: [current] })
   folder.files = files && files.written + files.unchanged
   folder.missingWhenLeft = undefined
+  folder.writtenAt = Date.now()
   return files
 }
 
@@ -115,15 +121,28 @@ export async function noteStaged(
  * Only the `dangling` ones give way to the content's files.
  */
 export async function repair(
-  folder: string,
-  dangling: readonly string[],
+  workspace: Workspace,
+  folder: Folder,
   order: ReleaseOrder,
   write: WriteContent,
 ): Promise<PlacedFiles | undefined> {
-  const links = (await linksOutOf(folder)).filter((link) => !dangling.includes(link))
+  const path = workspace.layout.pathOf(linkTo(folder.name))
+  const { dangling } = await stateOf(workspace, folder, 'names')
+  const links = (await linksOutOf(path)).filter((link) => !dangling.includes(link))
   if (!order.isTree && links.includes(plainName(order.name))) return undefined
   const spared = order.isTree ? [...links, ...(order.shared?.map(barePath) ?? [])] : []
-  return write(contentPath(folder, order), { spared, isInUse: true })
+  await rescueBeforeWrite(workspace, folder, order, true)
+  return write(contentPath(path, order), { spared, isInUse: true })
+}
+
+/** Saves the files that a write would remove or replace. An undo and a standing order's repair spare those of a directory anyway. */
+async function rescueBeforeWrite(workspace: Workspace, folder: Folder, order: ReleaseOrder, isInUse: boolean): Promise<void> {
+  const { history, layout } = workspace
+  const [isSparing, untold] = [order.undoes !== undefined || order.isRepair === true, history.untold]
+  if (isSparing && order.isTree) return
+  const removesOthers = !isInUse && !isSparing && (order.placing?.delete === true || order.placing?.replace === true)
+  await (removesOthers ? rescueFiles : rescueEdits)(workspace, folder)
+  if (history.untold !== untold) await layout.writeHistory(history)
 }
 
 /** The place of the content in its folder. */
@@ -155,7 +174,7 @@ async function chooseFolder(workspace: Workspace, order: ReleaseOrder): Promise<
   for (let number = 1; ; number++) {
     const name = number === 1 ? prefix : `${prefix}-${number}`
     if (history.folders.some((one) => one.name === name) || (await layout.kindOf(name)) !== undefined) continue
-    const folder = { name, contentId: order.contentId, form: formOf(order), isWhole: false, alteredByHooks: [] }
+    const folder = { name, contentId: order.contentId, form: formOf(order), isWhole: false, isUnused: true, alteredByHooks: [] }
     history.folders.push(folder)
     return folder
   }

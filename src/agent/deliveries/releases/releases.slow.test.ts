@@ -338,9 +338,9 @@ test('an old release with a mount in it does not fail the delivery, and no undo 
   const point = join(bed.folderOf('v1'), 'lib')
   if (!mount(context, point, '-t', 'tmpfs', 'none')) return
   fs.writeFileSync(join(point, 'upload'), 'mine')
-  const { error, warning = '' } = await bed.deliver('v4')
+  const { error, warnings = [] } = await bed.deliver('v4')
   assert.equal(error, undefined)
-  assert.match(warning, /^The old release \w+ in .*app could not be removed: /)
+  assert.match(warnings.join(), /^The old release \w+ in .*app could not be removed: /)
   assert.deepEqual([fs.readFileSync(join(point, 'upload'), 'utf8'), bed.warnings.at(-1)], ['mine', 'an old release could not be removed'])
   await bed.undo('v4')
   await bed.undo('v3')

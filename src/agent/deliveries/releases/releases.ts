@@ -23,8 +23,10 @@ import { Layout, linkTo } from './release-layout.ts'
 import { isOthers, type Workspace } from './workspace.ts'
 import { fill, folderFor, noteStaged, repair, stage } from './release-staging.ts'
 import type { ReleaseOrder, StagedRelease, WriteContent } from './release-staging.ts'
-import { noteShared } from './own-files.ts'
-import { barePath, linkShared } from './shared-paths.ts'
+import { barePath } from '../../../core/delivery/destination/shared-names.ts'
+import { noteShared, notingProducts } from './own-files.ts'
+import { checkLeftBehind, checkShared } from './shared-checks.ts'
+import { linkShared, unlinkUnshared, withLinkedPaths } from './shared-paths.ts'
 import type { ReadSamples } from './shared-paths.ts'
 import { contentAt, finishInterrupted, noteHistory, runHook, runSwitch } from './switching.ts'
 import { tidy } from './tidying.ts'
@@ -83,6 +85,11 @@ export class Releases {
     await this.#at(place, async (workspace) => workspace?.layout.check())
   }
 
+  /** Lets a dry run read a destination. `work` gets undefined if that does not exist. It waits for no other call. */
+  read<T>(place: ReleasePlace, work: (workspace: Workspace | undefined) => Promise<T>): Promise<T> {
+    return this.#at(place, work)
+  }
+
   /** The folder in use, if any. It waits for no other call. */
   inUse(place: ReleasePlace): Promise<Pick<Switched, 'path' | 'contentId'>> {
     return this.#at(place, async (workspace) =>
@@ -138,14 +145,15 @@ export class Releases {
   /**
    * Readies a staged release for its switch: repairs it if it is in use or has lost files while it waited, links its shared paths, and runs
    * its hook `before`, and with `isFirst` its hook `once`. A failed hook resolves.
-   * Errors: release-missing, shared-path-missing, shutting-down.
+   * Errors: release-missing, those of shared-checks.ts, shutting-down.
    */
-  ready(place: ReleasePlace, order: ReleaseOrder, content: ReleaseContent | undefined, isFirst: boolean = false): Promise<Readied> {
+  ready(place: ReleasePlace, given: ReleaseOrder, content: ReleaseContent | undefined, isFirst: boolean = false): Promise<Readied> {
     return this.#inTurn(place, async (workspace) => {
-      if (workspace === undefined) throw missing(place, order)
-      const { deliveryId, before: hookName, shared = [], placing = {} } = order
-      const { layout, history } = workspace
+      if (workspace === undefined) throw missing(place, given)
+      const { layout, history, records } = workspace
       await finishInterrupted(workspace)
+      const order = await withLinkedPaths(workspace, given)
+      const { deliveryId, before: hookName, shared, placing = {} } = order
       const before = (link: string, previous: string | undefined): Promise<HookResult | undefined> =>
         runHook(workspace, { deliveryId, hookName, interruptions: 0 }, 'before', link, previous)
       const known = switchOf(history, deliveryId)
@@ -156,20 +164,23 @@ export class Releases {
       if (folder === undefined) throw missing(place, order)
       const link = linkTo(folder.name)
       const isInUse = (await layout.folderInUse()) === folder.name
+      const samples = content?.samples ?? async function* () {}
+      if (shared.length > 0) await layout.checkSharedLink()
+      await checkShared(layout.path, order, samples)
+      const leftBehind = isInUse ? [] : await checkLeftBehind(workspace, order)
+      const linkParts = { layout, records, samples, rights: await orderedRights(placing, 0, layout.path) }
+      await unlinkUnshared(linkParts, folder, placing.unshared ?? [], shared)
       // The repair takes back the hook's earlier work, and the hook may begin by removing the rest.
       if (hookName !== undefined && history.switches.some(({ to }) => to === link)) await noteHalfBuilt(workspace, folder, true)
       await restorePrograms(workspace, folder)
-      const files =
-        isInUse && content !== undefined
-          ? await repair(layout.pathOf(link), (await stateOf(workspace, folder, 'names')).dangling, order, content.write)
-          : await refill(workspace, folder, order, content)
+      const files = await (isInUse && content !== undefined
+        ? repair(workspace, folder, order, content.write)
+        : refill(workspace, folder, order, content))
       if (isInUse && content === undefined && hookName === undefined) return {}
-      const rights = await orderedRights(placing, 0, layout.path)
       await noteShared(workspace, shared.map(barePath))
-      const linkParts = { layout, rights, records: workspace.records, samples: content?.samples ?? async function* () {} }
-      const warnings = await linkShared(linkParts, folder.name, shared)
+      const warnings = [...leftBehind, ...(await linkShared(linkParts, folder.name, shared))]
       const previous = await layout.link()
-      const beforeHook = await before(link, previous)
+      const beforeHook = hookName === undefined ? undefined : await notingProducts(workspace, folder, isInUse, () => before(link, previous))
       if (beforeHook !== undefined && beforeHook.problem === undefined) await noteHalfBuilt(workspace, folder, undefined)
       const once = { deliveryId, hookName: isFirst && beforeHook?.problem === undefined ? order.once : undefined, interruptions: 0 }
       return {
@@ -191,7 +202,7 @@ export class Releases {
         await workspace.layout.check()
         if (order.hook !== undefined && switchOf(workspace.history, order.deliveryId) === undefined) workspace.hooks.check(order.hook)
         try {
-          const staged = await stage(workspace, order, write)
+          const staged = await stage(workspace, await withLinkedPaths(workspace, order), write)
           await tidy(workspace)
           return staged
         } catch (error) {

@@ -4,18 +4,26 @@ import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { test } from 'node:test'
+import type { TreeEntry } from '../../../core/content/tree.ts'
 import { NOBODY } from '../../../outputs/testing/as-nobody.ts'
 import { mount, temporaryDirectory, treeOf } from '../../../outputs/testing/sample-source.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
-import type { Readied, ReleaseContent } from './releases.ts'
-import { checkShared } from './shared-paths.ts'
+import type { Readied, ReleaseContent, ReleaseOrder } from './releases.ts'
+import { checkShared } from './shared-checks.ts'
 import { Bed } from './testing/bed.ts'
 
 const SAMPLES = { 'config/settings.env': 'password=example', 'storage/shop.db': '' }
+const SEEDING = { placing: { allow: ['shared-from-source'] } }
 
-async function release(bed: Bed, deliveryId: string, version: string, shared: string[] = []): Promise<Readied> {
+async function release(
+  bed: Bed,
+  deliveryId: string,
+  version: string,
+  shared: string[] = [],
+  more: Partial<ReleaseOrder> = {},
+): Promise<Readied> {
   const source = treeOf({ version, ...SAMPLES })
-  const order = { deliveryId, contentId: source.id, name: 'app', isTree: true, shared }
+  const order = { deliveryId, contentId: source.id, name: 'app', isTree: true, shared, ...more }
   const content: ReleaseContent = {
     write: bed.writer(source),
     async *samples(path) {
@@ -57,9 +65,21 @@ test("the machine's shared files are linked in place of the samples, and no late
   assert.equal(fs.readlinkSync(bed.at('current/config/settings.env')), '../../../shared/config/settings.env')
 })
 
-test('a missing shared path starts as a copy from the release, or as an empty directory', async (context) => {
+test("the source's settings become shared only if that is allowed; a skeleton or an empty directory always does", async (context) => {
   const bed = new Bed(fastDirectory(context))
-  await release(bed, 'one', 'v1', ['config/settings.env', 'storage', 'var/log/'])
+  for (const path of ['config/settings.env', 'config/'])
+    await assert.rejects(release(bed, 'zero', 'v1', ['storage', path]), { code: 'shared-from-source', message: /settings\.env/ })
+  assert.equal(fs.existsSync(bed.at('shared')), false)
+  const skeleton = ['config/.gitkeep', 'config/app.yml.example', 'config'].map(
+    (path) => ({ kind: 'file', path, mode: 0o644, bytes: 1 }) as const,
+  )
+  await checkShared(bed.at(), { shared: ['config/'] }, () => skeleton.slice(0, 2))
+  await checkShared(bed.at(), { shared: ['uploads/'] }, () => [{ ...skeleton[0]!, path: 'uploads/logo.png' }])
+  await assert.rejects(
+    checkShared(bed.at(), { shared: ['config'] }, () => skeleton.slice(2)),
+    { code: 'shared-from-source' },
+  )
+  await release(bed, 'one', 'v1', ['config/settings.env', 'storage', 'var/log/'], SEEDING)
   assert.deepEqual([read(bed.at('shared/config/settings.env')), fs.readdirSync(bed.at('current/var/log'))], ['password=example', []])
   assert.deepEqual(
     ['storage', 'storage/shop.db'].map((path) => fs.statSync(bed.at('shared', path)).mode & 0o777),
@@ -101,7 +121,7 @@ test('when several destinations fill one shared folder at the same time, all suc
     fs.symlinkSync(common, bed.at('shared'))
     return bed
   })
-  await Promise.all(beds.map((bed) => release(bed, 'one', 'v1', ['storage', 'config/settings.env'])))
+  await Promise.all(beds.map((bed) => release(bed, 'one', 'v1', ['storage', 'config/settings.env'], SEEDING)))
   assert.deepEqual(fs.readdirSync(common, { recursive: true, encoding: 'utf8' }).toSorted(), [
     'config',
     'config/settings.env',
@@ -110,17 +130,68 @@ test('when several destinations fill one shared folder at the same time, all suc
   ])
 })
 
-test('a pattern or a list gets a warning while its shared folder is empty, and a name with brackets gets none', async (context) => {
+test('a pattern or a list is refused, unless an entry has that very name', async (context) => {
   const bed = new Bed(fastDirectory(context))
-  assert.deepEqual((await release(bed, 'one', 'v1', ['pages/[id]/'])).warnings ?? [], [])
-  for (const [k, path] of ['modules/*/translations/', 'storage/,uploads/', 'cache,v2/'].entries()) {
-    await checkShared(bed.at(), [path], [])
-    const { warnings } = await release(bed, `id${k}`, `w${k}`, [path])
-    assert.match(warnings?.join() ?? '', /is an empty folder of that very name/)
-    assert.equal(bed.current, `w${k}`)
-  }
+  await release(bed, 'one', 'v1', ['pages/[id]/', 'My Files/'])
+  // Version 0.6.0 has made such a directory for a pattern.
+  fs.mkdirSync(bed.at('shared/modules/*/translations'), { recursive: true })
+  for (const path of ['modules/*/translations/', 'storage/,uploads/', 'log?/', '{a}/', 'shard[0-9]/', 'storage/ uploads/', '.env storage/'])
+    await assert.rejects(release(bed, 'two', 'v2', [path]), { code: 'shared-path-missing', message: /pattern or a list/ }, path)
+  assert.equal(bed.current, 'v1')
   put(bed.at('shared/cache,v2/entry'), 'used')
-  assert.deepEqual((await release(bed, 'last', 'v2', ['cache,v2/'])).warnings ?? [], [])
+  put(bed.at('current/what?/entry'), 'used')
+  await checkShared(bed.at(), { shared: ['a,b/new/'] }, (path) =>
+    path === 'a,b' ? [{ kind: 'directory', path, mode: 0o755, bytes: 0 }] : [],
+  )
+  await release(bed, 'three', 'v2', ['cache,v2/', 'what?/'])
+  assert.deepEqual([read(bed.at('current/cache,v2/entry')), read(bed.at('current/what?/entry'))], ['used', 'used'])
+})
+
+test('a machine keeps the shared paths that an order omits, until an order ends one', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1', ['storage/', 'uploads/'])
+  put(bed.at('current/storage/shop.db'), 'all orders')
+  put(bed.at('current/uploads/picture'), 'a picture')
+  await release(bed, 'two', 'v2', ['log/'])
+  assert.equal(read(bed.at('current/storage/shop.db')), 'all orders')
+  await release(bed, 'again', 'v2', [], { placing: { unshared: ['storage'] } })
+  const texts = (): string[] =>
+    ['current/storage/shop.db', 'shared/storage/shop.db', 'current/uploads/picture'].map((path) => read(bed.at(path)))
+  assert.deepEqual(texts(), ['', 'all orders', 'a picture'])
+  await release(bed, 'three', 'v3')
+  assert.deepEqual(texts(), ['', 'all orders', 'a picture'])
+})
+
+test("the first release after Capistrano's keeps its shared paths", async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  const theirs = bed.at('releases/20260101120000')
+  put(join(theirs, 'config/routes.rb'), 'theirs')
+  put(bed.at('shared/config/settings.env'), 'password=real')
+  put(bed.at('shared/uploads/picture'), 'a picture')
+  for (const path of ['config/settings.env', 'uploads']) fs.symlinkSync(bed.at('shared', path), join(theirs, path))
+  fs.symlinkSync(bed.at('shared/uploads'), join(theirs, 'elsewhere'))
+  fs.symlinkSync(theirs, bed.at('current'))
+  for (const version of ['v1', 'v2']) {
+    await release(bed, version, version)
+    assert.deepEqual([read(bed.at('current/config/settings.env')), read(bed.at('current/uploads/picture'))], ['password=real', 'a picture'])
+  }
+  assert.ok(!fs.existsSync(bed.at('current/elsewhere')))
+})
+
+test('a release that would run without the database is refused, and one without other files says so', async (context) => {
+  const bed = new Bed(fastDirectory(context))
+  await release(bed, 'one', 'v1')
+  for (const path of ['app.log', 'tmp/x.db', 'var/cache/y']) put(bed.at('current', path), 'passing')
+  assert.equal((await release(bed, 'two', 'v2')).warnings, undefined)
+  put(bed.at('current/storage/shop.db'), 'all orders')
+  put(bed.at('current/uploads/picture'), 'a picture')
+  await assert.rejects(release(bed, 'three', 'v3'), { code: 'database-not-shared', advice: /--shared storage\/shop\.db/ })
+  const { warnings } = await release(bed, 'four', 'v3', ['storage/shop.db'])
+  assert.match(warnings?.join() ?? '', /not --shared: uploads\/picture$/)
+  assert.equal(read(bed.at('current/storage/shop.db')), 'all orders')
+  put(bed.at('current/other.sqlite3'), 'rows')
+  await release(bed, 'five', 'v4', [], { placing: { allow: ['database-not-shared'] } })
+  assert.equal(bed.current, 'v4')
 })
 
 test('a file in a read-only folder of the running release becomes shared, and that folder stays read-only', async (context) => {
@@ -172,6 +243,7 @@ test("sending the running release again repairs its files, and leaves the hook's
   assert.deepEqual((await release(bed, 'two', 'v1')).files, { written: 2, unchanged: 0, removed: 0, changedHere: 1 })
   const texts = ['version', 'storage/shop.db', 'config/settings.env', 'app.log'].map((path) => read(bed.at('current', path)))
   assert.deepEqual(texts, ['v1', '', 'password=real', 'started'])
+  assert.equal(read(bed.at('rescued', basename(fs.realpathSync(bed.at('current'))), 'version')), 'edited')
 })
 
 test('when a wider path becomes shared, the files in it are kept, also the delivered ones', async (context) => {
@@ -229,17 +301,18 @@ test('a dry run refuses the links that the delivery refuses', async (context) =>
   const bed = new Bed(fastDirectory(context))
   const path = 'config/settings.env'
   const sample = { kind: 'file', path, mode: 0o640, bytes: 1 } as const
+  const check = (...entries: TreeEntry[]): Promise<void> => checkShared(bed.place.path, { shared: [path], ...SEEDING }, () => entries)
   const refuses = async (message: RegExp): Promise<void> => {
-    await assert.rejects(checkShared(bed.place.path, [path], [sample]), { code: 'shared-path-missing', message })
+    await assert.rejects(check(sample), { code: 'shared-path-missing', message })
     await assert.rejects(release(bed, 'two', 'v2', [path]), { code: 'shared-path-missing', message })
   }
   await release(bed, 'one', 'v1')
-  await checkShared(bed.place.path, [path], [])
+  await check()
   put(bed.at('real.env'), 'password=real')
   fs.rmSync(bed.at(`current/${path}`))
-  await checkShared(bed.place.path, [path], [sample])
+  await check(sample)
   const link = { ...sample, kind: 'symlink', target: '../../../real.env' } as const
-  await assert.rejects(checkShared(bed.place.path, [path], [link]), { message: /leads to .*real\.env/ })
+  await assert.rejects(check(link), { message: /leads to .*real\.env/ })
   fs.symlinkSync(bed.at('real.env'), bed.at(`current/${path}`))
   await refuses(/leads to .*real\.env/)
   fs.mkdirSync(bed.at('shared/config'), { recursive: true })
@@ -278,7 +351,7 @@ test("the application's files outlive their release if shared has others of the 
   }
   for (const folder of [running, bed.at('shared')]) put(join(folder, 'storage/equal'), 'equal')
   const { warnings } = await release(bed, 'two', 'v2', ['storage/', '.env', 'config/'])
-  assert.match(warnings?.join() ?? '', /own version of storage.* and 2 more; that goes to rescued/)
+  assert.match(warnings?.join() ?? '', /own version of \.env and 2 more; that goes to rescued/)
   put(join(running, 'storage/late'), 'old')
   for (const version of ['v3', 'v4', 'v5']) await release(bed, version, version)
   const rescued = bed.at('rescued', basename(running))

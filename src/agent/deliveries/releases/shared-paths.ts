@@ -2,28 +2,40 @@
  * Links the shared files and folders of a release to DEST/shared (docs/specs/18-releases.md). Nothing that is there is ever changed.
  *
  * A path that DEST/shared lacks is taken from the running release, which has the machine's present data. Failing that, it starts as a copy
- * from the new release, or as an empty directory if the order wrote it with a slash at its end.
+ * from the new release, or as an empty directory if the order wrote it with a slash at its end. shared-checks.ts refuses harmful copies.
  */
 import * as fs from 'node:fs'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import type { TreeEntry } from '../../../core/content/tree.ts'
+import { andMore } from '../../../outputs/hazards/plan-facts.ts'
 import type { DeliveredRecords } from '../../../outputs/delivered.ts'
-import { isWithin, namesIn } from '../../../outputs/disk/directory.ts'
+import { isWithin, namesIn, readLink } from '../../../outputs/disk/directory.ts'
 import type { Directory } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
 import type { OrderedRights } from '../../../outputs/disk/rights.ts'
 import { nativePath, realPath } from '../../../outputs/native-path.ts'
-import { CURRENT, RELEASES } from '../../../outputs/release-links.ts'
+import { linksOutOf } from '../../../outputs/release-links.ts'
 import { errnoOf, explainError } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
-import { isOwnEntry, REPLACED, RESCUED, unsharedFiles } from './own-files.ts'
-import { linkTo, SHARED } from './release-layout.ts'
+import { barePath, isAmong, withEarlier } from '../../../core/delivery/destination/shared-names.ts'
+import type { Placing } from '../../../outputs/placing.ts'
+import type { Folder } from './history.ts'
+import type { Workspace } from './workspace.ts'
+import { isOwnEntry, RESCUED, unsharedFiles } from './own-files.ts'
+import { linkTo, MAY_WRITE, SHARED } from './release-layout.ts'
 import type { Layout } from './release-layout.ts'
 import { copy, copyOver, createWhole } from './shared-copies.ts'
 import { pooled } from '../../../outputs/mounts/pool-calls.ts'
 
 /** The entries of a content at and below a path, each directory before its entries. */
 export type ReadSamples = (path: string) => AsyncIterable<TreeEntry & { readonly pieces: AsyncIterable<Uint8Array> }>
+
+interface LinkingOrder {
+  readonly shared?: readonly string[] | undefined
+  readonly placing?: Placing | undefined
+  readonly before?: string | undefined
+  readonly undoes?: string | undefined
+}
 
 export interface LinkParts {
   readonly layout: Layout
@@ -37,40 +49,40 @@ export interface LinkParts {
  * commit removes that by its old name, and a second name would then roll the commit back.
  */
 const SQLITE_SUFFIXES = ['-wal', '-shm']
-/** Such a name is probably a mistake, and the folders that were meant would go with their release. */
-const PATTERN_OR_LIST = /[*?,]/
-const MAY_WRITE = 0o200
-const NOT_IN_RELEASE = 'the release does not have it either'
+/** When a link replaces a release's own entry, that entry is renamed with this prefix. */
+const REPLACED = '.polycast-replaced-'
+export const NOT_IN_RELEASE = 'the release does not have it either'
 
-/** A shared path as it is below a release: without the slash that marks a directory. */
-export function barePath(path: string): string {
-  return path.replace(/\/$/, '')
+/**
+ * Adds the paths that the running release shares to those of an order. The node that gave the order may not know them, if it has lost the
+ * history, or if they came over ssh from another login. A release of another tool, such as Capistrano, is searched for its links, unless
+ * the order has a hook `before`, which may make them itself.
+ */
+export async function withLinkedPaths<Order extends LinkingOrder>(
+  { layout, history }: Workspace,
+  order: Order,
+): Promise<Order & { shared: readonly string[] }> {
+  const running = await layout.folderInUse()
+  const linked: string[] = []
+  const known = history.folders.find(({ name }) => name === running)
+  for (const path of known?.shared ?? []) if (await hasLink(layout, running!, path)) linked.push(path)
+  if (running !== undefined && known === undefined && order.before === undefined && order.undoes === undefined)
+    for (const path of await linksOutOf(layout.pathOf(linkTo(running)))) if (await isLinked(layout, running, path)) linked.push(path)
+  return { ...order, shared: withEarlier(order.shared ?? [], linked, order.placing?.unshared) }
 }
 
-/** For a dry run: refuses the shared paths that `linkShared` would refuse. Errors: shared-path-missing. */
-export async function checkShared(dest: string, paths: readonly string[], entries: Iterable<TreeEntry>): Promise<void> {
-  const named = new Map<string, TreeEntry | undefined>(paths.map((given) => [barePath(given), undefined]))
-  for (const entry of named.size === 0 ? [] : entries) if (named.has(entry.path)) named.set(entry.path, entry)
-  const running = await existingPath(join(dest, CURRENT))
-  for (const given of paths) {
-    const path = barePath(given)
-    if (await isProvided(dest, path)) continue
-    if (running !== undefined && (await hasOwn(dest, running, path))) continue
-    const entry = named.get(path)
-    if (entry === undefined && given === path) throw missing(dest, path, NOT_IN_RELEASE)
-    if (entry?.target === undefined) continue
-    // In a dry run the new release does not exist, so only a link that leads out of it can be followed.
-    const outside = await existingPath(resolve(dest, RELEASES, 'new', dirname(path), entry.target))
-    if (outside !== undefined) throw missing(dest, path, `the release's link leads to ${outside}`)
+/** Removes the links of paths that are not shared any more from a folder that is used again. Their files stay in DEST/shared. */
+export async function unlinkUnshared(linkParts: LinkParts, folder: Folder, unshared: readonly string[], shared: readonly string[]) {
+  for (const path of folder.shared ?? []) {
+    if (!isAmong(unshared, path) || isAmong(shared, path) || !(await hasLink(linkParts.layout, folder.name, path))) continue
+    await inReleaseParent(linkParts, folder.name, path, (parent) => pooled.unlink(parent.at(basename(path))))
   }
 }
 
-/** Returns warnings of patterns, and of the running release's own unshared files. Errors: shared-path-missing, release-in-the-way. */
+/** Returns a warning of the running release's own unshared files. Errors: shared-path-missing, release-in-the-way. */
 export async function linkShared(linkParts: LinkParts, folder: string, paths: readonly string[]): Promise<string[]> {
   const { layout } = linkParts
-  if (paths.length > 0) await layout.checkSharedLink()
   const unshared = new Set<string>()
-  const warnings: string[] = []
   const running = await layout.folderInUse()
   for (const given of paths) {
     const path = barePath(given)
@@ -81,52 +93,38 @@ export async function linkShared(linkParts: LinkParts, folder: string, paths: re
       for (const file of await unsharedFiles(linkParts, running, path)) unshared.add(file)
     }
     await link(linkParts, folder, path)
-    warnings.push(...(await warningsOfPattern(layout, path)))
   }
   const [first] = unshared
-  if (first === undefined) return warnings
-  const files = unshared.size === 1 ? first : `${first} and ${unshared.size - 1} more`
-  return [
-    ...warnings,
-    `${SHARED} lacks the running release's own version of ${files}; that goes to ${RESCUED}/${running} when its release is removed`,
-  ]
+  if (first === undefined) return []
+  const files = andMore(first, unshared.size)
+  return [`${SHARED} lacks the running release's own version of ${files}; that goes to ${RESCUED}/${running} when its release is removed`]
 }
 
 /** Whether DEST/shared has a path. Errors: shared-path-missing. */
-async function isProvided(dest: string, path: string): Promise<boolean> {
+export async function isProvided(dest: string, path: string): Promise<boolean> {
   const place = join(dest, SHARED, path)
   if ((await existingPath(place)) !== undefined) return true
   // If a parent of the path is a file, the error is ignored here. That file is refused when the directory is created.
   const found = await lookAt(nativePath(place)).catch(() => undefined)
-  if (found !== undefined) throw missing(dest, path, 'it is a link that leads nowhere')
+  if (found !== undefined) throw missingShared(dest, path, 'it is a link that leads nowhere')
   return false
 }
 
 /** Whether a release's folder has its own entry at a path. Errors: shared-path-missing. */
-async function hasOwn(dest: string, folder: string, path: string): Promise<boolean> {
+export async function hasOwn(dest: string, folder: string, path: string): Promise<boolean> {
   const place = join(folder, path)
   const real = await existingPath(place)
   // A path that links out of the release is refused. Otherwise a copy of the build's sample would take the place of the machine's real
   // file.
-  if (real !== undefined && !isWithin(folder, real)) throw missing(dest, path, `${place} leads to ${real}`)
+  if (real !== undefined && !isWithin(folder, real)) throw missingShared(dest, path, `${place} leads to ${real}`)
   return real === place
 }
 
-/** The warning for a path that looks like a pattern or a list. A folder that really has such a name gets none once it holds a file. */
-async function warningsOfPattern(layout: Layout, path: string): Promise<string[]> {
-  if (!PATTERN_OR_LIST.test(path)) return []
-  const names = await namesIn(nativePath(layout.pathOf(join(SHARED, path)))).catch(() => undefined) // It may be a file.
-  if (names?.length !== 0) return []
-  return [
-    `${join(SHARED, path)} is an empty folder of that very name, and shares nothing else: give --shared once for each path, without patterns`,
-  ]
-}
-
-function existingPath(path: string): Promise<string | undefined> {
+export function existingPath(path: string): Promise<string | undefined> {
   return realPath(path).catch(() => undefined)
 }
 
-function missing(dest: string, path: string, reason: string): Error {
+export function missingShared(dest: string, path: string, reason: string): Error {
   return fail('shared-path-missing', { path: join(dest, SHARED, path), reason })
 }
 
@@ -159,7 +157,7 @@ async function provide(linkParts: LinkParts, running: string | undefined, staged
   }
   const entries = []
   for await (const entry of samples(path)) entries.push(entry)
-  if (entries.length === 0 && given === path) throw missing(layout.path, path, NOT_IN_RELEASE)
+  if (entries.length === 0 && given === path) throw missingShared(layout.path, path, NOT_IN_RELEASE)
   const copied = entries.length > 0 ? entries : [{ kind: 'directory', mode: 0o755, path } as const]
   await inShared(staged, (shared) =>
     createWhole(layout, shared, basename(path), async (unfinished) => {
@@ -187,19 +185,14 @@ async function inSharedParent(
   }
 }
 
-/** Runs `work` in the directory of a release that holds a path. If that is this user's and read-only, it is writable meanwhile. */
+/** Runs `work` in the directory of a release that holds a path. */
 function inReleaseParent(
   { layout, rights }: LinkParts,
   folder: string,
   path: string,
   work: (parent: Directory) => Promise<void>,
 ): Promise<void> {
-  return layout.inDirectory(dirname(join(linkTo(folder), path)), rights, async (parent) => {
-    const { mode, uid } = await pooled.stat(parent.at('.'))
-    if ((mode & MAY_WRITE) !== 0 || uid !== process.geteuid?.()) return work(parent)
-    await pooled.chmod(parent.at('.'), (mode & 0o7777) | MAY_WRITE)
-    await work(parent).finally(() => pooled.chmod(parent.at('.'), mode & 0o7777))
-  })
+  return layout.inWritable(dirname(join(linkTo(folder), path)), rights, work)
 }
 
 /** Moves a release's own entry to DEST/shared. Its link is made first, so that `finishMove` finds it after a crash. */
@@ -288,6 +281,13 @@ async function keepOwnFiles(linkParts: LinkParts, running: string, top: string):
 async function isLinked(layout: Layout, folder: string, path: string): Promise<boolean> {
   const real = await existingPath(layout.pathOf(join(linkTo(folder), path)))
   return real !== undefined && real === (await existingPath(layout.pathOf(join(SHARED, path))))
+}
+
+/** Whether a path of a release is itself the link that `link` makes, whether or not that leads anywhere. */
+async function hasLink(layout: Layout, folder: string, path: string): Promise<boolean> {
+  const place = layout.pathOf(join(linkTo(folder), path))
+  const target = await readLink(nativePath(place)).catch(() => undefined) // It is missing, or no link.
+  return target === targetOf(layout, folder, path) && isOwnEntry(dirname(place))
 }
 
 /** The text of the link from a release to a shared path. */

@@ -24,6 +24,7 @@ export async function runSwitch(workspace: Workspace, wanted: Omit<Switch, 'stat
   const { layout, history } = workspace
   const next: Switch = { ...wanted, state: 'switching', interruptions: 0, member: workspace.writer.name }
   addSwitch(history, next)
+  delete folderAt(workspace, next.to)?.isUnused
   await layout.writeHistory(history)
   if (next.from !== next.to) await layout.setLink(next.to)
   await finish(workspace, next)

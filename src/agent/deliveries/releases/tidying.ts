@@ -2,7 +2,7 @@
 import { explainError } from '../../base/errno.ts'
 import { keepOf, standingOf } from './history.ts'
 import type { Folder } from './history.ts'
-import { rescueFiles } from './own-files.ts'
+import { rescueFiles } from './release-rescue.ts'
 import type { Workspace } from './workspace.ts'
 
 /** The release in use and the one before it. */
@@ -61,7 +61,7 @@ async function remove(workspace: Workspace, folder: Folder): Promise<string | un
   let reason = 'something is mounted in it, or a program writes to it'
   try {
     await rescueFiles(workspace, folder)
-    if (await layout.removeFolder(name)) return undefined
+    if (await layout.removeFolder(name)) return void (await layout.writeProducts(name, undefined))
   } catch (error) {
     reason = explainError(error)
   }

@@ -23,6 +23,9 @@ const MAX_NAME_CHARACTERS = 1024
 const MAX_LINKS = 40
 /** Entries of a container's file system. No archive of an image has them, so the rest of such a tar is not read. */
 const FILE_SYSTEM = /^(?:\.dockerenv$|(?:bin|etc|usr)\/)/
+/** The files that list the images, and those that engines write beside them. */
+const LISTS = new Set(['index.json', 'manifest.json'])
+const BESIDE_LISTS = new Set(['oci-layout', 'repositories'])
 
 export async function filesOfFolder(folder: string, spool: ArchiveSpool): Promise<FindFile> {
   const top = await realpath(folder).catch(rethrow('read-path', folder))
@@ -52,13 +55,14 @@ export async function filesOfTar(stream: AsyncIterable<Uint8Array>, spool: Archi
   /** The entries by name. A string value is the target of a link, relative to the top of the archive. */
   const entries = new Map<string, SpooledFile | string>()
   const input = new TarInput(stream, signal)
+  const lists = new SeenLists()
   let count = 0
   try {
     for await (const { name: written, bytes, isFile, link, body } of unpackTar(await input.plain())) {
       if (++count > MAX_ENTRIES) throw invalid(`it has more than ${MAX_ENTRIES} entries`, 'no-image')
       const name = inside(written.replace(/^\/+/, ''))
       if (FILE_SYSTEM.test(name)) throw invalid(`it is a file system and not an image, for it has ${shown(name)}`, 'no-image')
-      if (isFile) entries.set(name, await spool.add(name, bytes, body))
+      if (isFile) entries.set(name, lists.check(await spool.add(name, bytes, body)))
       if (link === undefined) continue
       const from = link.isSymbolic && !link.target.startsWith('/') ? `${posix.dirname(name)}/` : ''
       entries.set(name, from + link.target.slice(0, MAX_NAME_CHARACTERS))
@@ -106,6 +110,26 @@ function leaves(normal: string): boolean {
 /** Opens the file only when its first piece is read, so that its errors always have a reader. */
 async function* bytesOf(path: string): AsyncGenerator<Uint8Array> {
   yield* createReadStream(path, { highWaterMark: READ_PIECE_BYTES })
+}
+
+/**
+ * Finds archives that `tar -A` has joined: the later list of images hides the earlier one. A list that `tar -r` has appended without blobs
+ * is an edit, and passes.
+ */
+class SeenLists {
+  #blobCount = 0
+  readonly #lists: Map<string, { readonly digest: string; readonly blobCount: number }> = new Map()
+
+  /** Takes each file in the order of the tar, and returns it. Errors: image-archive-invalid. */
+  check(file: SpooledFile): SpooledFile {
+    const { name, digest } = file
+    const earlier = this.#lists.get(name)
+    if (earlier !== undefined && earlier.digest !== digest && earlier.blobCount < this.#blobCount)
+      throw invalid(`it has two different ${name}, so several archives were joined, and only the last would be sent`, 'joined')
+    if (LISTS.has(name)) this.#lists.set(name, { digest, blobCount: this.#blobCount })
+    else if (!BESIDE_LISTS.has(name)) this.#blobCount++
+    return file
+  }
 }
 
 /** The stream of a tar. It tells its own failures from those of the decoders, and a signal ends the wait for a silent stream. */

@@ -37,8 +37,8 @@ export class DockerListing {
     this.#spool = spool
   }
 
-  /** The manifest for one item of the list, with a warning if its config was changed after it was saved. */
-  async manifestOf(item: Readonly<Record<string, unknown>>): Promise<Pick<Listed, 'manifest' | 'warning'>> {
+  /** The manifest for one item of the list, and a sentence if its config was changed after it was saved. */
+  async manifestOf(item: Readonly<Record<string, unknown>>): Promise<Pick<Listed, 'manifest' | 'edited'>> {
     const config = await this.#config(item['Config'])
     const rootfs = asRecord(parseJson((await this.#spool.read(config)).toString()))['rootfs']
     // A config can be verified only by its file name, in which all common tools put its digest. Docker does not check that, so people
@@ -63,7 +63,7 @@ export class DockerListing {
     })
     return {
       manifest: { ...manifest, config, blobs: new Map([config, ...files].map((file) => [file.digest, file])) },
-      warning: isChanged ? `The config of the image ${hex.slice(0, 12)} was edited or damaged. Its id is now ${config.digest}.` : undefined,
+      edited: isChanged ? `The config of the image ${hex.slice(0, 12)} was edited or damaged. Its id is now ${config.digest}.` : undefined,
     }
   }
 

@@ -20,6 +20,8 @@ export interface Listed {
   readonly digest?: string
   /** For the user, if the entry is sent. */
   readonly warning?: string | undefined
+  /** Says that the image's config does not match its id. */
+  readonly edited?: string | undefined
 }
 
 export interface FoundImage {

@@ -219,12 +219,12 @@ test('an image with too few diff ids is refused, and an artifact that borrows th
   for (const document of [{}, { os: '', rootfs: { diff_ids: [] } }]) assert.equal((await read(t, withConfig(document))).blobs.size, 3)
 })
 
-test('a config that was edited under its old file name is taken as docker takes it, with a warning', async (t) => {
+test('a config that was edited under its old file name is taken as docker takes it, and is reported', async (t) => {
   const archive = new SampleArchive()
   const item = archive.dockerImage(sampleImage(['a']), ['app:1'])
-  assert.deepEqual((await read(t, archive.put('manifest.json', [item]))).warnings, [])
+  assert.deepEqual((await read(t, archive.put('manifest.json', [item]))).edited, undefined)
   const edited = sampleImage(['a'], 'arm64').config
-  assert.match((await read(t, archive.put(item.Config, edited))).warnings.join(), new RegExp(`edited .* is now ${digestOf(edited)}`))
+  assert.match((await read(t, archive.put(item.Config, edited))).edited ?? '', new RegExp(`edited .* is now ${digestOf(edited)}`))
 })
 
 test('the names that older versions of BuildKit and zarf write are read, and a real base image gives no name', async (t) => {
@@ -283,6 +283,21 @@ test('one image is picked by its tag or its name, and a refusal lists what there
   }
   assert.deepEqual(await Promise.all(['1.0', '2.0', 'web:2.0', 'shop/web:2.0'].map(picked)), [[0], [1], [2], [2]])
   await assert.rejects(picked('3.0'), { code: 'usage', message: /no image "3\.0"\. It has "1\.0", "2\.0", "docker/ })
+})
+
+test('archives that tar -A has joined are refused, but an appended edit of the list counts', async (t) => {
+  const withoutEnd = async (archive: SampleArchive): Promise<Uint8Array> => (await archive.tar()).subarray(0, -1024)
+  const joined = async (first: SampleArchive, last: SampleArchive): Promise<Buffer> =>
+    Buffer.concat([await withoutEnd(first), await last.tar()])
+  const [docker, layout] = [new SampleArchive(), new SampleArchive()]
+  const item = docker.dockerImage(sampleImage(['c']), ['db:1'])
+  docker.put('manifest.json', [item]).put('repositories', {})
+  layout.list(layout.ociImage(['c']).manifest)
+  await refused(t, await joined(dockerSample(), docker), /two different manifest\.json.*each archive by itself/)
+  await refused(t, await joined(layoutSample(), layout), /two different index\.json/)
+  assert.deepEqual((await read(t, await joined(docker, docker))).images[0]?.names, ['db:1'])
+  const edit = new SampleArchive().put('manifest.json', [{ ...item, RepoTags: ['db:2'] }])
+  assert.deepEqual((await read(t, await joined(docker, edit))).images[0]?.names, ['db:2'])
 })
 
 test('a refusal names its cause', async (t) => {

@@ -22,6 +22,8 @@ export interface ArchivedImages extends ImageSet {
   readonly blobs: ReadonlyMap<string, { path: string; size: number }>
   /** The entries that were left out, the digests that have changed, and the names that were guessed. */
   readonly warnings: readonly string[]
+  /** See `Listed`. */
+  readonly edited?: string
 }
 
 export interface ArchiveOptions extends SpoolOptions {
@@ -58,7 +60,8 @@ export async function readImageArchive(
     const count = picked.length - sent.length
     const leftOut = count === 0 ? [] : [`The source has signatures or other artifacts beside its images. ${count} of them are not sent.`]
     const ofEntries = new Set([...changedDigests(sent, set), ...sent.flatMap(({ warning }) => warning ?? [])])
-    return { ...set, warnings: [...leftOut, ...[...ofEntries].slice(0, MAX_ENTRY_WARNINGS)] }
+    const edited = sent.find((entry) => entry.edited !== undefined)?.edited
+    return { ...set, ...(edited && { edited }), warnings: [...leftOut, ...[...ofEntries].slice(0, MAX_ENTRY_WARNINGS)] }
   } catch (error) {
     await files.remove()
     throw error

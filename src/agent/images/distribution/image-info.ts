@@ -1,6 +1,7 @@
 /** Orders to change images, and their receipts. Clients import only the types. */
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
+import { allow } from '../../deliveries/orders/order-requests.ts'
 import { optional, text } from '../../base/api-fields.ts'
 import { answer, request } from '../../base/named-objects.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -16,6 +17,7 @@ export const imageChangeOrder = request('ImageChangeOrder', 'An order to remove,
   image: text.min(1).max(1024).describe('as docker takes it; a digest alone means all its tags'),
   selector: optional(text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names; by default this node alone')),
   force: optional(z.boolean().describe('remove it even if it is pinned')),
+  allow: optional(allow),
 })
 
 export type ImageReceipt = Inferred<typeof imageReceipt>

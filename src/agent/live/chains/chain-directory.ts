@@ -216,8 +216,11 @@ export class Directory {
     if (key.startsWith(CLEARS_PREFIX)) return put(this.#clears, key.slice(CLEARS_PREFIX.length), node, parse(clearsSchema, value))
     const head = parse(headSchema, value)
     if (head !== undefined && keyOf(head) !== key) return
-    if (head === undefined) this.#stated.delete(`${node}\n${key}`)
-    else this.#stated.set(`${node}\n${key}`, head.epoch)
+    const full = `${node}\n${key}`
+    if (head === undefined) this.#stated.delete(full)
+    else this.#stated.set(full, head.epoch)
+    // When a publisher is forgotten, a holder may be vouching for its chain already, and would not say so again.
+    if (head === undefined && !this.isUp(node) && this.#vouched.has(this.#listed.get(full)?.head.epoch ?? '')) return
     this.#list(node, key, head)
   }
 

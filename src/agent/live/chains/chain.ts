@@ -98,6 +98,11 @@ export abstract class Chain {
   /** The first batch from a number on that should be on the disk. */
   protected abstract stored(number: number): Stored | undefined
 
+  /** The steady time from which no batch is known to be gone. */
+  protected get wholeFrom(): number {
+    return this.head.bornAt
+  }
+
   get readers(): number {
     return this.#readers.size
   }
@@ -223,8 +228,8 @@ export abstract class Chain {
     if (this.head.kind === 'stream' && first !== undefined) return { number: await this.#keyFrameFor(first), seq: 0 }
     const number = first?.number ?? tip.number
     if ('seq' in where) return { number, seq }
-    // A reader that began before the chain starts at 1, so that it is told of messages that are gone.
-    if (since < this.head.bornAt) return { number, seq: 1 }
+    // A reader that wants messages from before those that are kept starts at 1, so that it is told that they are gone.
+    if (since < this.wholeFrom) return { number, seq: 1 }
     const firstSeq = first === undefined ? tip.seq : first.time > since ? first.firstSeq : Math.max(seq, first.firstSeq)
     return this.uncleared(where, { number, seq: firstSeq })
   }

@@ -220,7 +220,11 @@ export class Chains {
     if (this.#isClosed) throw fail('shutting-down', {})
     if (from !== publisher && this.host.directory.isUp(publisher)) return { isKept: false }
     this.#hear(params, publisher)
-    return { isKept: await this.#held.take(params, from) }
+    const isKept = await this.#held.take(params, from)
+    // A copy may outlive all nodes that have carried its clears so far, so the new holder carries them too.
+    const clears = from === publisher ? [] : this.host.directory.clears(params.head)
+    if (clears.length > 0) await this.#pending.add({ publisher, name: params.head.name, epoch: params.head.epoch, clears })
+    return { isKept }
   }
 
   /** Answers `chain.values`. */

@@ -28,7 +28,7 @@ interface Holder {
 }
 
 async function holderOf(t: TestContext, store: Store, folder: string, keepBytes: number): Promise<Holder> {
-  const clock = new ManualClock()
+  const clock = new ManualClock(0)
   const seen: string[] = []
   let table = new LastValues()
   const call = async (_to: unknown, _call: unknown, params: ValuesParams): Promise<unknown> => (seen.push('fetch'), pageOf(table, params))
@@ -93,4 +93,26 @@ test('no offer is confirmed while its copy cannot be written, and the cause is l
   rmSync(folder)
   assert.ok(await offer(1, 1))
   assert.equal(readdirSync(folder).length, 1)
+})
+
+test('an offer that was long on its way does not make its values younger, also if the publisher cannot be asked again', async (t) => {
+  const clock = new ManualClock(1_000_000)
+  let skewMs: number | undefined
+  const call = async (): Promise<unknown> => (skewMs === undefined ? Promise.reject(new Error('no answer')) : { now: clock.now() + skewMs })
+  const directory = { heads: new Listeners(), nodes: new Listeners(), isStated: () => true }
+  const host = { clock, time: clock, calls: { selfName: 'holder', call }, directory, keepBytes: KIB } as unknown as ChainHost
+  const held = new HeldCopies(host, new ValueFiles(temporaryDirectory(t), new ValueSpace({ countValues: () => Promise.resolve() })))
+  t.after(() => held.close())
+  await held.load()
+  const skewAfter = async (topic: number, behindMs: number): Promise<number> => {
+    const head = { kind: 'topic', name: `T${topic}`, epoch: epochOf(topic) } as Head
+    const offer = { publisher: 'a', head, tip: EMPTY_TIP, batches: [], values: new LastValues().state, valueBytes: 0 }
+    await held.take({ ...offer, now: clock.now() - behindMs }, 'a')
+    return held.get(head.epoch)!.now - clock.now()
+  }
+  assert.deepEqual([await skewAfter(1, 6000), await skewAfter(2, 600_000)], [0, -600_000])
+  skewMs = -5000
+  assert.equal(await skewAfter(3, 6000), -5000)
+  skewMs = undefined
+  assert.equal(await skewAfter(3, 11_000), -5000)
 })

@@ -3,14 +3,17 @@
  * (docs/specs/16-chains.md §11). They are on the disk. While a publisher is down, its holders renew each other.
  */
 import type { Tip } from '../../../core/live/batch.ts'
+import { clearedBelow, hits } from '../../../core/live/clears.ts'
 import { fateOfCopy, SETTLE_MS } from '../../../core/live/holders.ts'
 import { LastValues, VALUES_SHARE } from '../../../core/live/last-values.ts'
+import { isExpired } from '../../../core/live/message-records.ts'
 import { chainOf } from '../../../core/live/position.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
 import type { ChainHost } from './chain.ts'
 import type { Listed } from './chain-directory.ts'
-import { CHAIN_READ, type KeepParams, type Progress } from './chain-messages.ts'
+import { batchesOfTexts, CHAIN_READ, type KeepParams, type Progress } from './chain-messages.ts'
+import { EXACT_MS, narrowed } from './publisher-time.ts'
 import { Replicator } from './replicator.ts'
 import type { ValueFiles } from './value-files.ts'
 import { pullValues } from './value-pages.ts'
@@ -53,7 +56,9 @@ const SMALL_TABLE_BYTES = 256 * 1024
 /** An offer is answered after this time, even if its values are still coming. */
 const ANSWER_MS = 2000
 const TIMEOUT_MS = 3000
-/** The heads of this many chains fit into a node's state beside its own. */
+/** An offer is taken to be on its way for at most this long. */
+const MAX_OFFER_WAY_MS = 60_000
+/** The heads of this many chains fit into a node's state beside its own. At this limit, a copy that has long been an orphan goes. */
 const MAX_ANNOUNCED = 500
 /** The shortest interval between warnings of refused copies. A publisher without other holders repeats its offer each second. */
 const WARN_MS = 600_000
@@ -75,9 +80,10 @@ export class HeldCopies {
   constructor(host: ChainHost, files: HeldFiles) {
     this.#host = host
     this.#files = files
-    host.directory.heads.add(({ head, isGone }) => {
+    host.directory.heads.add(({ publisher, head, isGone }) => {
       const copy = this.#find(head.epoch)
-      if (copy !== undefined) copy.isWithdrawn = isGone
+      // A chain also leaves the list when the cluster forgets its publisher. Its values stay then.
+      if (copy !== undefined) copy.isWithdrawn = isGone && host.directory.isUp(publisher)
     })
     host.directory.nodes.add((node) => {
       for (const copy of this.#copies.values())
@@ -146,11 +152,12 @@ export class HeldCopies {
     await this.#files.ended()
   }
 
-  async #take(offer: KeepParams, offsetMs: number, from: string): Promise<void> {
+  async #take(offer: KeepParams, roughMs: number, from: string): Promise<void> {
     const { publisher, head, tip, batches, values: state } = offer
     const known = this.#find(head.epoch)
     const isOlder = known !== undefined && (tip.number < known.saved.tip.number || state.generation < known.values.generation)
     if (isOlder) return
+    const offsetMs = await this.#offsetOf(offer, roughMs, from, known)
     let values = known?.values ?? new LastValues()
     try {
       await this.#reserve(offer)
@@ -175,6 +182,17 @@ export class HeldCopies {
     copy.replicator?.poke()
     if (isCleared || this.#host.time.now() >= copy.saveAt) await this.#save(copy)
     if (copy.failure !== undefined) throw copy.failure
+  }
+
+  /** The time in an offer is too early by its time on the way. Readers would take the values for younger than they are. */
+  async #offsetOf({ head }: KeepParams, offsetMs: number, from: string, known: Copy | undefined): Promise<number> {
+    // Steady times begin at the wall clocks, so they mostly agree.
+    const expectedMs = known?.saved.offsetMs ?? 0
+    if (Math.abs(expectedMs - offsetMs) <= EXACT_MS) return offsetMs
+    const measured = await narrowed(this.#host, from, head.epoch, { offsetMs, slackMs: MAX_OFFER_WAY_MS })
+    // On a full line the second answer is late too, or never comes.
+    const isPossible = expectedMs >= measured.offsetMs && expectedMs <= measured.offsetMs + measured.slackMs
+    return isPossible ? expectedMs : measured.offsetMs
   }
 
   /** Makes room for a copy, within this node's limit for one topic and within its quota. Errors: quota-exceeded. */
@@ -227,6 +245,7 @@ export class HeldCopies {
       isWithdrawn: copy.isWithdrawn,
       unstatedMs: now - copy.statedAt,
       orphanedMs: now - (saved.orphanedAt ?? now),
+      mayGo: () => this.#mayGo(copy),
     })
     if (fate === 'announce') this.#announce(copy, true)
     if (fate === 'verify') void this.#verify(copy)
@@ -234,6 +253,19 @@ export class HeldCopies {
     // A holder that announces the chain keeps its copy even when it is relieved, or the chain would disappear from the list.
     if (fate === 'drop' || (!copy.isAnnounced && copy.replicator?.isRelieved === true)) this.#drop(copy)
     else this.#lookAtPublisher(copy)
+  }
+
+  /** Whether an old copy of a forgotten publisher has no value left, or must make room. The latter is a loss, and is logged. */
+  #mayGo(copy: Copy): boolean {
+    const { publisher, head, tip, batches, now } = this.#offerOf(copy)
+    const clears = this.#host.directory.clears(head)
+    const last = batchesOfTexts(batches).at(-1)
+    const isLastGone = last === undefined || isExpired(last, now) || Math.max(head.clearedBelow ?? 0, clearedBelow(clears)) >= tip.seq
+    if (isLastGone && copy.values.all().every((value) => isExpired(value, now) || clears.some((clear) => hits(clear, value)))) return true
+    if (!copy.isAnnounced || this.#announced < MAX_ANNOUNCED) return false
+    const fields = { logCode: 'values-dropped', topic: head.name, publisher, keys: copy.values.size } as const
+    this.#host.log.warn(fields, 'this node holds too many topics of forgotten publishers; the values of an old one are dropped')
+    return true
   }
 
   /** While the publisher is down, this node takes over replicating the copy to other holders. It stops when the publisher is back. */

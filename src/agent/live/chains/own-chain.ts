@@ -140,6 +140,11 @@ export class OwnChain extends Chain {
     return { number, seq: seq + before }
   }
 
+  /** See `OwnParts`. */
+  sync(): Promise<void> {
+    return this.#parts.sync()
+  }
+
   /** The values of the keys. Errors: data-dir-unusable. */
   async values(): Promise<LastValues> {
     if (!this.#values.isLoaded) await this.#inTurn(() => this.#values.load(this))
@@ -202,6 +207,10 @@ export class OwnChain extends Chain {
       this.audience.close()
       this.window.clear()
     })
+  }
+
+  protected override get wholeFrom(): number {
+    return Math.max(this.#parts.record.goneAt ?? 0, this.head.bornAt)
   }
 
   protected stored(number: number): Stored | undefined {

@@ -34,6 +34,8 @@ export interface ChainRecord extends Named {
   savedBatches?: number
   lifetimes?: Lifetimes
   hasValues?: boolean
+  /** The steady time of the newest batch that was removed for its age or for room. */
+  goneAt?: number
   /** See `Head`. */
   clearedBelow?: number
   /** See `OwnHost`. */
@@ -105,10 +107,16 @@ export class OwnParts {
   #current: Part | undefined
   #next: Part | undefined
   #sealing: Promise<unknown> = Promise.resolve()
+  /** The parts with batches that no sync has covered. */
+  readonly #unsynced: Set<Part> = new Set()
+  #lastSync: Promise<void> = Promise.resolve()
+  #nextSync: Promise<void> | undefined
 
   constructor(host: OwnHost, record: ChainRecord, owner: PartsOwner) {
     this.#host = host
     this.record = record
+    // An agent that was killed may have written batches that it has not synced, and their publishers may ask again.
+    if (record.kind === 'topic') for (const part of record.parts.slice(-2)) this.#unsynced.add(part)
     this.#owner = owner
   }
 
@@ -143,6 +151,7 @@ export class OwnParts {
       await this.close()
       throw error
     }
+    if (this.record.kind === 'topic') this.#unsynced.add(part)
     for (const batch of batches) {
       part.count++
       part.bytes += batch.body.length
@@ -150,6 +159,25 @@ export class OwnParts {
       this.record.tip = laterTip(this.record.tip, tipAfter(batch))
     }
     noteWritten(this.#host, this.record.epoch, this.record.tip.number)
+  }
+
+  /**
+   * Resolves once a topic's batches so far survive a power cut. It is a group commit: all who call during one sync share the next one.
+   * It may be called at any time, and writes go on meanwhile. Errors: no-space, data-dir-unusable.
+   */
+  sync(): Promise<void> {
+    const syncAll = async (): Promise<void> => {
+      this.#nextSync = undefined
+      const parts = [...this.#unsynced]
+      this.#unsynced.clear()
+      try {
+        await Promise.all(parts.map(({ id }) => this.#host.live.sync(id)))
+      } catch (error) {
+        for (const part of parts) this.#unsynced.add(part)
+        throw error
+      }
+    }
+    return (this.#nextSync ??= this.#lastSync = this.#lastSync.then(syncAll, syncAll))
   }
 
   /** Begins the swarms of the open parts. */
@@ -177,6 +205,7 @@ export class OwnParts {
     if (old.size === 0) return
     await this.#owner.saveValues()
     this.record.parts = this.record.parts.filter((part) => !old.has(part))
+    for (const { endedAt } of old) this.record.goneAt = Math.max(this.record.goneAt ?? 0, endedAt)
     for (const { id } of old) await this.#host.live.remove(id)
     await this.#save()
   }

@@ -10,24 +10,25 @@ import { CHAIN_CLEAR, CHAIN_VALUES, type ClearParams, type Progress, type Values
 import type { HeldCopies } from './held-copies.ts'
 import { OwnChain } from './own-chain.ts'
 import type { PendingClears } from './pending-clears.ts'
+import { narrowed, offsetOf, type TimeOffset } from './publisher-time.ts'
 import { pageOf, pullValues } from './value-pages.ts'
 
 /** The values of a chain's keys at one moment. */
-export interface Snapshot {
+export interface Snapshot extends TimeOffset {
   /** Oldest first. Expired ones are included, cleared ones are not. */
   readonly values: readonly Value[]
   /** The first message that the values do not reflect. */
   readonly nextSeq: number
   /** See `ValuesState`. */
   readonly lostBelow: number
-  /** The publisher's steady time minus this node's. */
-  readonly offsetMs: number
 }
 
 /** A table, with the chain's tip and the publisher's time at the node that gave it, and the clears that this node knew of. */
 interface Found extends Pick<Progress, 'tip' | 'now'> {
   readonly table: LastValues
   readonly clears: readonly Clear[]
+  /** Set if another node gave it. */
+  readonly offset?: TimeOffset
 }
 
 const PEEK_TIMEOUT_MS = 3000
@@ -52,7 +53,7 @@ export class Retained {
     return this.#queues.run(chain.head.epoch, async () => {
       const found = await this.#find(chain)
       if (found === undefined) return undefined
-      const { table, tip, now } = found
+      const { table, tip, now, offset = { offsetMs: now - this.#host.time.now(), slackMs: 0 } } = found
       const clears = [...found.clears, ...this.#host.directory.clears(chain.head)]
       const below = (key: string | undefined): number => Math.max(0, ...clears.flatMap((one) => (one.key === key ? [one.below] : [])))
       const [allBelow, keys] = [below(undefined), new Set(clears.map(({ key }) => key))]
@@ -60,7 +61,7 @@ export class Retained {
         values: table.all().filter(({ key, seq }) => seq >= allBelow && (!keys.has(key) || seq >= below(key))),
         nextSeq: Math.max(tip.seq, table.upTo),
         lostBelow: table.lostBelow > allBelow ? table.lostBelow : 0,
-        offsetMs: now - this.#host.time.now(),
+        ...offset,
       }
     })
   }
@@ -151,7 +152,8 @@ export class Retained {
     if (pulled === undefined) return undefined
     const { table, first } = pulled
     this.#tables.set(chain, new WeakRef(table))
-    return { table, tip: first.tip, now: first.now + (first.next === undefined ? 0 : time.now() - askedAt), clears: first.clears }
+    const offset = await narrowed(this.#host, name, chain.head.epoch, offsetOf(this.#host, first.now, askedAt))
+    return { table, tip: first.tip, now: first.now, clears: first.clears, offset }
   }
 
   async #tell(name: string, params: ClearParams): Promise<boolean> {

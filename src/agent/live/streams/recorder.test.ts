@@ -42,7 +42,12 @@ async function record(chains: readonly object[], mayLose = false, goneForMs: Rec
   const calls = { goneForMs: (name: string) => goneForMs[name] }
   const node = { host: { directory, calls, time: { now: () => 100 }, log: { warn: () => undefined } }, copyOf: (chain: object) => chain }
   const recorder = new Recorder(node as unknown as Chains, 'cam', {
-    screen: { isFull: false, show: ({ packets }) => seen.push(packets[0]), end: (error) => seen.push(error?.code ?? 'end') },
+    screen: {
+      isFull: false,
+      show: ({ packets }) => seen.push(packets[0]),
+      missed: () => seen.push('missed'),
+      end: (error) => seen.push(error?.code ?? 'end'),
+    },
     backMs: 100,
     mayLose,
     onEnd: () => undefined,
@@ -59,7 +64,8 @@ test('a recording has every piece of all sources in their order, also after brea
 test('a recording is cut off where pieces are gone, and a playlist goes on', async () => {
   assert.deepEqual(await record([chainOf('a', [-1, 2, undefined, 4])]), [1, 2, 'stream-broken'])
   assert.deepEqual(await record([chainOf('a', [-1, 2, undefined])]), [1, 2, 'stream-broken'])
-  assert.deepEqual(await record([chainOf('a', [-1, 2, undefined, 4])], true), [1, 2, 4, 'end'])
+  assert.deepEqual(await record([chainOf('a', [-1, 2, undefined, 4])], true), [1, 2, 'missed', 4, 'end'])
+  assert.deepEqual(await record([chainOf('a', [-1, 2, undefined])], true), [1, 2, 'missed', 'end'])
 })
 
 test('a recording is refused if a node that is down may have a part of it, unless gaps are allowed', async () => {

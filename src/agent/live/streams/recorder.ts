@@ -211,7 +211,10 @@ export class Recorder implements Watcher {
     if (oldest !== undefined) return oldest
     this.#options.screen.caughtUp?.()
     const isOver = liveEpoch === undefined && (!this.#hasSeenLive || current === undefined) && !isAwaited(this.#chains.host, this.name)
-    if (isOver || (this.#hasSeenEnd && (isCurrentLive || liveEpoch === undefined))) this.end()
+    if (!isOver && !(this.#hasSeenEnd && (isCurrentLive || liveEpoch === undefined))) return undefined
+    // Only a recorder that may lose pieces ends before it has read a chain that is out of reach.
+    if (this.#all().some(({ chain, expected }) => (expected ?? Infinity) < chain.tip.number)) this.#lose()
+    this.end()
     return undefined
   }
 
@@ -259,7 +262,8 @@ export class Recorder implements Watcher {
 
   /** Pieces are gone. Before the first one is shown, that only means a later beginning. */
   #lose(): void {
-    if (this.#current === undefined || this.#options.mayLose || this.#isEnded) return
+    if (this.#current === undefined || this.#isEnded) return
+    if (this.#options.mayLose) return this.#options.screen.missed?.()
     this.#chains.host.log.warn(
       { logCode: 'recording-cut-off', stream: this.name },
       'a recording is cut off, because its next pieces are gone',

@@ -16,6 +16,8 @@ export interface Screen {
   readonly isFull: boolean
   /** `entry` says that the piece is the first of all, or the first after a gap. */
   show(piece: Piece, batch: Batch, entry: 'first' | 'gap' | undefined): void
+  /** Pieces after the last one shown are passed over. A break in the source itself does not count. One gap may be told several times. */
+  missed?(): void
   /** All pieces that the stream has so far were shown. */
   caughtUp?(): void
   /** The viewer has ended. An error means that this was not the stream's end. */
@@ -68,6 +70,8 @@ export class Viewer implements CursorReader, Watcher {
   #cursor: Cursor
   /** The batch that follows the last one shown; undefined while a key frame is waited for. */
   #next: number | undefined
+  /** Like `#next`, but a skip does not clear it. Undefined until a piece of the present source is shown. */
+  #due: number | undefined
   #hasShown = false
   #leastAgeMs = Infinity
   #isEnded = false
@@ -96,6 +100,10 @@ export class Viewer implements CursorReader, Watcher {
     const { number } = this.#cursor
     this.#cursor = new Cursor(chain, this)
     if (chain.head.epoch === this.#chain.head.epoch) this.#cursor.number = number
+    else {
+      if ((this.#due ?? Infinity) < this.#chain.tip.number) this.#miss()
+      this.#due = undefined
+    }
     this.#chain = chain
     this.#seek()
     return true
@@ -116,6 +124,8 @@ export class Viewer implements CursorReader, Watcher {
   take(batch: Batch): void {
     const piece = decodePiece(batch.body)
     if (isWireError(piece)) return
+    if (this.#due === undefined ? !piece.isBreak : batch.number !== this.#due) this.#miss()
+    else if (piece.isEnd) this.#due = batch.number + 1
     if (piece.isEnd) return batch.number + 1 === this.#chain.tip.number ? this.end() : undefined
     const ageMs = this.#chain.now() - batch.time
     this.#leastAgeMs = Math.min(this.#leastAgeMs, ageMs)
@@ -127,7 +137,7 @@ export class Viewer implements CursorReader, Watcher {
     const isNext = batch.number === this.#next
     if (!isNext && !batch.isStart) return
     this.#options.screen.show(piece, batch, isNext && !piece.isBreak ? undefined : this.#hasShown ? 'gap' : 'first')
-    this.#next = batch.number + 1
+    this.#next = this.#due = batch.number + 1
     this.#hasShown = true
     this.isStarved = false
   }
@@ -153,6 +163,10 @@ export class Viewer implements CursorReader, Watcher {
     this.#cursor.stop()
     for (const clean of this.#cleanups) clean()
     this.#options.screen.end(error)
+  }
+
+  #miss(): void {
+    if (this.#hasShown) this.#options.screen.missed?.()
   }
 
   #seek(): void {

@@ -23,6 +23,8 @@ export class KeyedStart {
   readonly #chains: Chains
   /** The newest value so far of each topic and key, with its rank. */
   readonly #newest: Map<string, { readonly value: Value; readonly time: number }> = new Map()
+  /** By topic: the chains whose values are being handed out, each with its first message that is not in `#newest`. */
+  readonly #begun: Map<string, Map<Chain, number>> = new Map()
   readonly #asking: Set<Promise<unknown>> = new Set()
 
   constructor(chains: Chains) {
@@ -32,20 +34,21 @@ export class KeyedStart {
   /** The values of a chain that no other publisher has replaced. Tries until the signal aborts, and then gives undefined. */
   async newest(chain: Chain, signal: AbortSignal, onWaiting: (error: PolycastError) => void): Promise<KeyedValues | undefined> {
     const { clock, time } = this.#chains.host
+    const { name: topic } = chain.head
     const asking = this.#ask(chain, signal, onWaiting)
     this.#asking.add(asking)
     const snapshot = await asking.finally(() => this.#asking.delete(asking))
     if (snapshot === undefined) return undefined
-    const idOf = ({ key }: Value): string => `${chain.head.name}\n${key}`
-    for (const value of snapshot.values) {
-      const here = stampOf(value.at, time.now() + snapshot.offsetMs - value.time, clock.now())
-      if (here > (this.#newest.get(idOf(value))?.time ?? -Infinity)) this.#newest.set(idOf(value), { value, time: here })
-    }
+    this.#count(topic, snapshot)
     if (this.#asking.size > 0) await Promise.race([Promise.allSettled(this.#asking), pause(clock, GATHER_MS, signal)])
     // The chain that has answered last counts its values in this turn.
     await new Promise(setImmediate)
+    const begun = this.#begun.get(topic) ?? new Map<Chain, number>()
+    this.#begun.set(topic, begun)
+    await this.#countNews(topic, begun)
+    begun.set(chain, snapshot.nextSeq)
     const isWanted = (value: Value): boolean =>
-      this.#newest.get(idOf(value))?.value === value && !isExpired(value, time.now() + snapshot.offsetMs)
+      this.#newest.get(idOf(topic, value))?.value === value && !isExpired(value, time.now() + snapshot.offsetMs)
     return { ...snapshot, values: snapshot.values.filter(isWanted).map(recordsOf) }
   }
 
@@ -56,6 +59,25 @@ export class KeyedStart {
     const { seq } = await chain.locate(() => ({ last: Number.MAX_SAFE_INTEGER, ageMs: 0 }), signal)
     const now = this.#chains.host.time.now() + snapshot.offsetMs
     return snapshot.values.filter((value) => value.seq < seq && !isExpired(value, now)).map(recordsOf)
+  }
+
+  #count(topic: string, { values, offsetMs, slackMs }: Snapshot): void {
+    const { clock, time } = this.#chains.host
+    for (const value of values) {
+      const stamp = stampOf(value.at, time.now() + offsetMs - value.time, clock.now(), slackMs)
+      if (stamp > (this.#newest.get(idOf(topic, value))?.time ?? -Infinity)) this.#newest.set(idOf(topic, value), { value, time: stamp })
+    }
+  }
+
+  /** Counts the values that other chains have got since they answered. The subscriber has those, so no older one may follow. */
+  async #countNews(topic: string, begun: Map<Chain, number>): Promise<void> {
+    const count = async ([chain, nextSeq]: [Chain, number]): Promise<void> => {
+      const snapshot = chain.tip.seq > nextSeq ? await this.#chains.retained.snapshot(chain) : undefined
+      if (snapshot === undefined) return
+      this.#count(topic, { ...snapshot, values: snapshot.values.filter(({ seq }) => seq >= nextSeq) })
+      begun.set(chain, snapshot.nextSeq)
+    }
+    await Promise.all([...begun].map(count))
   }
 
   async #ask(chain: Chain, signal: AbortSignal, onWaiting: (error: PolycastError) => void): Promise<Snapshot | undefined> {
@@ -70,6 +92,10 @@ export class KeyedStart {
     }
     return undefined
   }
+}
+
+function idOf(topic: string, { key }: Value): string {
+  return `${topic}\n${key}`
 }
 
 function recordsOf({ seq, at, time, ttlMs, record }: Value): Records {

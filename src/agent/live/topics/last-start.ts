@@ -2,9 +2,11 @@
 import type { Batch } from '../../../core/live/batch.ts'
 import type { Position } from '../../../core/live/position.ts'
 import { newestOf, stampOf, type Stamped } from '../../../core/live/retained.ts'
+import { remember } from '../../base/remember.ts'
 import { within } from '../../base/waiting.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import type { Where } from '../chains/chain-messages.ts'
+import { offsetOf } from '../chains/publisher-time.ts'
 
 /** A chain whose last messages are wanted. The signal aborts when its reader stops. */
 export interface Candidate {
@@ -20,6 +22,8 @@ interface End {
 /** How long the publishers that have answered wait for the others. A later one adds only the messages that are newer. */
 const DOWN_MS = 3000
 const UP_MS = 10_000
+/** The most topics whose first new message is remembered. The oldest is forgotten. */
+const MAX_TOPICS = 10_000
 
 export class LastStart {
   readonly #host: ChainHost
@@ -28,6 +32,8 @@ export class LastStart {
   readonly #onTurn: () => void
   /** By topic: the chosen messages that are still to be handed out, the next one last. */
   readonly #turns: Map<string, Stamped[]> = new Map()
+  /** By topic: the epoch that has first handed out a message from after the subscriber's start. */
+  readonly #firstNew: Map<string, string> = new Map()
 
   /** `since` is the subscriber's start by steady time. `onTurn` is called when a reader that had to wait may go on. */
   constructor(host: ChainHost, count: number, since: number, onTurn: () => void) {
@@ -71,9 +77,24 @@ export class LastStart {
     return (turns.at(-1)?.epoch ?? epoch) === epoch
   }
 
+  /**
+   * Whether records of this age are to be handed out. One from before the subscriber's start is left out once another publisher has
+   * handed out a new one, so that a slow publisher cannot put an older value last.
+   */
+  admits(topic: string, epoch: string, ageMs: number): boolean {
+    const first = this.#firstNew.get(topic)
+    if (ageMs > this.#host.time.now() - this.#since) return first === undefined || first === epoch
+    if (first === undefined) remember(this.#firstNew, topic, epoch, MAX_TOPICS)
+    return true
+  }
+
   /** Lets the chains of a topic go on in any order, because one of them has gone or must wait. */
   release(topic: string): void {
     if (this.#turns.delete(topic)) queueMicrotask(this.#onTurn)
+  }
+
+  #isNew(stamp: number): boolean {
+    return this.#host.clock.now() - stamp < this.#host.time.now() - this.#since
   }
 
   #takeTurns(topic: string, chosen: readonly Stamped[]): void {
@@ -82,16 +103,19 @@ export class LastStart {
 
   async #endOf({ chain, stopped }: Candidate, last: number): Promise<End> {
     const { clock, time } = this.#host
+    const askedAt = time.now()
     const place = await chain.locate((): Where => ({ last, ageMs: time.now() - this.#since }), stopped)
+    const { offsetMs, slackMs } = offsetOf(this.#host, chain.now(), askedAt)
     const runs: Stamped[] = []
     let nextSeq = Math.max(1, place.seq)
     await chain.replay(place.number, (batch: Batch) => {
       const firstSeq = Math.max(nextSeq, batch.firstSeq)
       const count = batch.firstSeq + batch.count - firstSeq
       if (count <= 0) return
-      const ageMs = chain.now() - batch.time
-      const isNew = ageMs < time.now() - this.#since
-      runs.push({ epoch: chain.head.epoch, firstSeq, count, stamp: stampOf(batch.at, ageMs, clock.now()), isNew })
+      const stamp = stampOf(batch.at, time.now() + offsetMs - batch.time, clock.now(), slackMs)
+      // After a slow answer an old message seems younger than it is, and only its stamp shows that.
+      const isNew = batch.time - offsetMs > this.#since && (batch.time - offsetMs - slackMs > this.#since || this.#isNew(stamp))
+      runs.push({ epoch: chain.head.epoch, firstSeq, count, stamp, isNew })
       nextSeq = firstSeq + count
     })
     return { runs, nextSeq }

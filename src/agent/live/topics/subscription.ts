@@ -164,6 +164,7 @@ export class Subscription implements ReaderOwner, Watcher {
   records(source: Source, records: Records, now: number, hasMore: boolean): void {
     if (hasMore) this.#outlet!.gather()
     this.#move(source.epoch, records.firstSeq + records.count - 1)
+    if (!this.#wish.isResumed && this.#lastStart?.admits(source.topic, source.epoch, now - records.time) === false) return
     this.#counters.delivered += records.count
     this.#outlet!.records(source, records, this.#progress, now - records.time)
   }

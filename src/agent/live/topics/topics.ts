@@ -75,7 +75,10 @@ export class Topics {
     return this.#subscriptions.size
   }
 
-  /** Writes records, all or none. Errors: topic-invalid, message-too-long, bad-request, too-many-topics, no-space, quota-exceeded. */
+  /**
+   * Writes records, all or none, and resolves once they survive a power cut. Subscribers do not wait for that sync.
+   * Errors: topic-invalid, message-too-long, bad-request, too-many-topics, no-space, quota-exceeded.
+   */
   async publish(
     topic: string,
     records: Uint8Array,
@@ -98,6 +101,7 @@ export class Topics {
       ? chain.append(drafts)
       : this.#writers.append(chain, options.writer, draftsAfter))
     this.counters.published += count
+    await chain.sync()
     const published = { topic, publisher: chain.publisher, epoch: chain.head.epoch, firstSeq: seq, count }
     return options.wantsReport ? { ...published, report: await chain.audience.report(number) } : published
   }

@@ -27,7 +27,7 @@ export class OwnDirectory {
     this.tags = tags
   }
 
-  /** `certified` is given in a secured cluster. Never rejects. */
+  /** `certified` is given in a secured cluster. Errors: those of `OwnTags.read`. */
   static async look(
     config: AgentConfig,
     log: Logger,

@@ -49,16 +49,41 @@ test('a node on a copy of the directory begins with the tags of its configuratio
   assert.deepEqual((await start({ role: 'web' })).all, { role: 'web' }, 'from then on it is its own')
 })
 
-test('a file that is damaged, or does not fit, leaves the tags of the configuration', async (t) => {
+test('a file that is damaged or lost is restored from its copy, and so is the copy', async (t) => {
   const { start, logged, file } = await starts(t)
-  await (await start({})).change({ a: 'x'.repeat(200), b: 'x'.repeat(200) })
-  assert.deepEqual((await start({ c: 'x'.repeat(200) })).all, { c: 'x'.repeat(200) })
-  assert.match(logged.at(-1)!, /do not fit/)
-  for (const text of ['{', 'null', '{"a":null}', '{"a":{"value":1}}']) {
-    await writeFile(file, text)
-    assert.deepEqual((await start({ role: 'web' })).all, { role: 'web' })
-    assert.match(logged.at(-1)!, /cannot be read/)
+  const tags = await start({ role: 'web' })
+  for (const role of ['cache', 'db']) await tags.change({ role })
+  for (const text of ['', '{', 'null', '{"a":null}', '{"a":{"value":1}}', undefined]) {
+    for (const harmed of [file, `${file}.copy`]) {
+      await (text === undefined ? rm(harmed) : writeFile(harmed, text))
+      assert.deepEqual((await start({ role: 'web' })).all, { role: 'db' })
+    }
+    assert.match(logged.splice(0).join(), /taken from their copy/)
   }
+})
+
+test('a node that can read neither the file nor its copy does not start, until they are removed', async (t) => {
+  const { start, file } = await starts(t)
+  await (await start({})).change({ role: 'db' })
+  await writeFile(file, '{')
+  await rm(`${file}.copy`)
+  await assert.rejects(start({}), { code: 'tags-unusable', advice: /Remove .*tags and .*tags\.copy/ })
+  await rm(file)
+  assert.deepEqual((await start({ role: 'db' })).all, { role: 'db' })
+  await writeFile(file, '{')
+  assert.deepEqual((await start({ role: 'web' }, 'n1')).all, { role: 'web' }, 'a copied directory does not need them')
+  assert.deepEqual((await start({ role: 'web' })).all, { role: 'web' })
+})
+
+test('configured tags that do not fit beside those of commands are refused, at a start and at a reload', async (t) => {
+  const { start } = await starts(t)
+  const long = 'x'.repeat(200)
+  const tags = await start({})
+  await tags.change({ a: long, b: long })
+  const refusal = { code: 'tags-unusable', message: /do not fit/ }
+  assert.throws(() => tags.configure({ c: long }), refusal)
+  await assert.rejects(start({ c: long }), refusal)
+  for (const one of [tags, await start({})]) assert.deepEqual(one.all, { a: long, b: long })
 })
 
 test('a seed that gets another role stays a seed, until its configuration says otherwise', async (t) => {

@@ -6,8 +6,11 @@
  *
  * Members recognise a seed by a mark among its tags. The mark follows from what the node is, and no change of tags adds or removes it. In a
  * secured cluster the node's certificate decides. Otherwise the configuration or `polycast seed` does, again whichever is later.
+ *
+ * A node that lacks some of its tags would be missed by selectors, and nobody would notice. So the file has a copy, and a node that can
+ * read neither does not start: it then counts as stopped, with the tags that the cluster remembers.
  */
-import { mkdir } from 'node:fs/promises'
+import { mkdir, rm } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { errorCode } from '../../../core/lib/unknown-values.ts'
 import type { LogFunction } from '../../base/coded-log.ts'
@@ -49,8 +52,9 @@ export class OwnTags {
   #hasSeedRole: boolean | undefined
   #fixed: Tags
   #changes: ReadonlyMap<string, Change> = new Map()
-  /** The text of the file, as far as it is known. */
-  #kept = ''
+  /** The texts of the file and of its copy. Undefined for a missing file, and empty for a damaged one. */
+  #kept: string | undefined
+  #keptCopy: string | undefined
 
   private constructor(options: OwnTagsOptions) {
     this.#options = options
@@ -59,27 +63,40 @@ export class OwnTags {
     this.#fixed = options.fixed ?? {}
   }
 
-  /** Reads the changes of earlier runs. Writes nothing, because another agent may still be using the directory. Never rejects. */
+  /**
+   * Reads the changes of earlier runs. Writes nothing, because another agent may still be using the directory.
+   * Errors: tags-unusable, data-dir-unusable.
+   */
   static async read(options: OwnTagsOptions): Promise<OwnTags> {
     const tags = new OwnTags(options)
-    const { file, original, log } = options
-    try {
-      tags.#kept = readChecked(file).toString()
-      const changes = parseChanges(tags.#kept)
-      if (original === undefined) tags.#changes = changes
-      else if (changes.size > 0)
+    const { file, original, limitedAs, log } = options
+    const [first, copy] = [readStored(file), readStored(copyOf(file))]
+    const stored = first.changes === undefined ? copy : first
+    tags.#kept = first.text
+    tags.#keptCopy = copy.text
+    if (original !== undefined) {
+      if ((stored.changes?.size ?? 0) > 0)
         log('info', 'the data directory is a copy: what commands have changed of the tags of the first node does not count here', {
           original,
         })
-      tags.#settle()
-    } catch (error) {
-      if (errorCode(error) !== 'ENOENT')
-        log('warn', 'the tags that commands have set cannot be read, and are lost: set them again', {
-          logCode: 'tags-unreadable',
-          file,
-          reason: explainError(error),
-        })
+      return tags
     }
+    if (stored.changes === undefined) {
+      const error = first.error ?? copy.error
+      if (error === undefined || limitedAs !== undefined) return tags
+      if (errorCode(error) === 'EACCES') throw fromErrno(error, { doing: 'data-dir', path: file })
+      throw fail('tags-unusable', { path: file, reason: explainError(error) }, error)
+    }
+    if (stored === copy) {
+      const reason = first.error === undefined ? 'it is missing' : explainError(first.error)
+      log('warn', 'the tags that commands have set cannot be read, and are taken from their copy', {
+        logCode: 'tags-unreadable',
+        file,
+        reason,
+      })
+    }
+    tags.#changes = stored.changes
+    tags.configure(options.configured)
     return tags
   }
 
@@ -128,9 +145,8 @@ export class OwnTags {
     return changes
   }
 
-  #announced(changes: ReadonlyMap<string, Change>): Tags {
+  #announced(changes: ReadonlyMap<string, Change>, configured: Tags = this.#configured): Tags {
     if (this.#options.limitedAs !== undefined) return this.#fixed
-    const configured = this.#configured
     const { [SEED_KEY]: appointed, ...tags } = { ...merge(storedForm(configured, isSeedBy(configured)), changes), ...this.#fixed }
     // An earlier version has stored the mark itself if a command set it.
     const isSeed = this.#hasSeedRole ?? (appointed !== undefined || isSeedBy(tags))
@@ -150,10 +166,25 @@ export class OwnTags {
     }
   }
 
-  /** Takes the tags of a reloaded configuration. */
+  /** Refuses configured tags that do not fit beside those that commands have set. Errors: tags-unusable. */
+  check(configured: Tags): void {
+    const changes = this.#lastingBeside(configured)
+    const reason = changes.size === 0 ? undefined : tagsProblem(this.#announced(changes, configured))
+    if (reason !== undefined) throw fail('tags-unusable', { path: this.#options.file, reason, variant: 'unfit' })
+  }
+
+  /** Takes the tags of a reloaded configuration. Errors, after which nothing has changed: those of `check`. */
   configure(configured: Tags): void {
+    this.check(configured)
+    const changes = this.#lastingBeside(configured)
+    const base = storedForm(configured, isSeedBy(configured))
+    for (const [tag, { value: was }] of this.#changes) {
+      const is = base[tag] ?? null
+      if (!changes.has(tag) && is !== was)
+        this.#options.log('info', 'the configuration has changed a tag that a command had set: it counts', { tag, is, was })
+    }
     this.#configured = configured
-    this.#settle()
+    this.#changes = changes
   }
 
   /** Writes the remaining changes, so that a dropped one does not return at the next start. Never rejects. */
@@ -169,37 +200,50 @@ export class OwnTags {
     }
   }
 
-  #settle(): void {
-    const { log } = this.#options
-    const changes = new Map(this.#changes)
-    const base = storedForm(this.#configured, isSeedBy(this.#configured))
-    for (const [key, { value, configured }] of changes) {
-      const now = base[key] ?? null
-      // An earlier version has counted a seed's mark among the configured tags.
-      if (now === configured || (configured !== null && this.#configured[key] === configured)) continue
-      changes.delete(key)
-      if (now !== value)
-        log('info', 'the configuration has changed a tag that a command had set: it counts', { tag: key, is: now, was: value })
-    }
-    const problem = tagsProblem(this.#announced(changes))
-    if (problem !== undefined) {
-      log('warn', 'the tags that commands have set do not fit to those of the configuration, which count alone', {
-        logCode: 'tags-dropped',
-        reason: problem,
-      })
-      changes.clear()
-    }
-    this.#changes = changes
+  /** The changes whose tags have the same configured value as when they were made. */
+  #lastingBeside(tags: Tags): Map<string, Change> {
+    const base = storedForm(tags, isSeedBy(tags))
+    // An earlier version has counted a seed's mark among the configured tags.
+    const isLasting = (key: string, was: string | null): boolean => (base[key] ?? null) === was || (was !== null && tags[key] === was)
+    return new Map([...this.#changes].filter(([key, { configured }]) => isLasting(key, configured)))
   }
 
   async #write(): Promise<void> {
     const { file } = this.#options
-    if (this.#changes.size === 0 && this.#kept === '') return
+    if (this.#changes.size === 0 && (this.#kept ?? this.#keptCopy) === undefined) return
     const text = `${JSON.stringify(Object.fromEntries(this.#changes))}\n`
-    if (text !== this.#kept) await mkdir(dirname(file), { recursive: true }).then(() => replaceFile(file, Buffer.from(text)))
+    if (text !== this.#keptCopy) {
+      // A copy is either current or missing, so that it never brings back older tags.
+      await rm(copyOf(file), { force: true })
+      this.#keptCopy = undefined
+    }
+    await writeStored(file, text, this.#kept)
     this.#kept = text
-    await noteChecksum(file)
+    // The change is stored even if the disk has no room for its copy. The next start makes that.
+    this.#keptCopy = await writeStored(copyOf(file), text, this.#keptCopy).then(
+      () => text,
+      () => undefined,
+    )
   }
+}
+
+function copyOf(file: string): string {
+  return `${file}.copy`
+}
+
+/** Returns no field for a missing file, and an empty text for a damaged one. */
+function readStored(file: string): { text?: string; changes?: Map<string, Change>; error?: unknown } {
+  try {
+    const text = readChecked(file).toString()
+    return { text, changes: parseChanges(text) }
+  } catch (error) {
+    return ['ENOENT', 'ENOTDIR'].includes(errorCode(error) ?? '') ? {} : { text: '', error }
+  }
+}
+
+async function writeStored(file: string, text: string, before: string | undefined): Promise<void> {
+  if (text !== before) await mkdir(dirname(file), { recursive: true }).then(() => replaceFile(file, Buffer.from(text)))
+  await noteChecksum(file)
 }
 
 /** The tags without a seed's mark, and with `SEED_KEY` in its place. */

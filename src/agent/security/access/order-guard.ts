@@ -99,7 +99,7 @@ export class OrderGuard {
 
   /**
    * Predicts how receivers will judge the signer of an order. Without a signature the order is this node's own, which it signs anew for
-   * each offer. A certificate need only have been valid when it signed, so its expiry ends no order.
+   * each offer. The order is a standing one, so `standsUntil` applies.
    */
   validityOf(words: OrderWords, signature: OrderSignature | undefined): OrderValidity {
     const isMember = signature === undefined ? !this.#self.isSeed : identityIn(signature)?.role === 'node'
@@ -111,8 +111,8 @@ export class OrderGuard {
     const identity = this.#peers.examine(certificate, signature.at, bridgesOf(signature))
     if (identity instanceof Error)
       return { lapse: identity.code === 'certificate-foreign' ? "its signer's authority is no longer trusted" : clauseOf(identity) }
-    const validUntil = signature.at + MAX_AGE_MS
-    return this.#options.now() > validUntil ? { lapse: `it was signed more than ${MAX_AGE_MS / DAY_MS} days ago` } : { validUntil }
+    const validUntil = standsUntil(signature)
+    return this.#options.now() > validUntil ? { lapse: `the certificate of its signer, ${identity.name}, has expired` } : { validUntil }
   }
 
   /** Signs an order with the signer's credential. The default is this node's own, for orders of its operator. */
@@ -134,11 +134,17 @@ export class OrderGuard {
    * Refuses an order that its signer may not give to `self`, this node. Returns the destinations below which the order may write, or
    * undefined if the signer has no such limit. Errors: order-refused.
    */
-  check(words: OrderWords, signature: OrderSignature | undefined, self: Member): readonly string[] | undefined {
+  check(
+    words: OrderWords,
+    signature: OrderSignature | undefined,
+    self: Member,
+    isStanding: boolean = false,
+  ): readonly string[] | undefined {
     mustBeSigned(words, signature, self)
     const identity = this.#signer(words, signature, self)
     const ageMs = this.#options.now() - signature.at
-    if (ageMs > MAX_AGE_MS) throw refusal(self, `it was signed ${Math.floor(ageMs / DAY_MS)} days ago`, 'Give the order again.')
+    if (isStanding ? this.#options.now() > standsUntil(signature) : ageMs > MAX_AGE_MS)
+      throw refusal(self, `it was signed ${Math.floor(ageMs / DAY_MS)} days ago`, 'Give the order again.')
     if (!isReceiver(parseSelector(signature.selector), self, words.origin, signature.here))
       throw refusal(
         self,
@@ -232,6 +238,15 @@ export function checkUpgrader(guard: OrderGuard | undefined, member: string, sig
   if (guard === undefined) throw fail('not-secured', {})
   if (signer === undefined ? guard.isSeed : mayUpgrade(signer.identity.role)) return
   throw fail('order-refused', { member, reason: `${signer?.identity.name ?? member} ${NO_UPGRADER}`, hint: UPGRADER })
+}
+
+/**
+ * The end of a standing order's signature: that of its signer's certificate, but at least `MAX_AGE_MS` after it was made.
+ * The signature does not say whether an order stands. That gives nobody more power: only the order's origin or a seed can present it, and
+ * the origin has had the signer's key.
+ */
+function standsUntil({ at, certificate }: OrderSignature): number {
+  return Math.max(at + MAX_AGE_MS, Date.parse(new X509Certificate(Buffer.from(certificate, 'base64')).validTo))
 }
 
 function mayUpgrade(role: Identity['role']): boolean {

@@ -5,7 +5,7 @@
  * origin decides which bytes a path or URL stands for. The same order from another node is therefore a different order.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
-import type { Placing } from '../../transfer/data-plane/output-request.ts'
+import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
 import type { Identity } from '../../base/certificates/material.ts'
 import { identityOf } from '../../base/certificates/peer-check.ts'
 import type { Credential } from './access-token.ts'
@@ -41,6 +41,8 @@ export interface OrderSignature extends OrderTerms {
   readonly certificate: string
   /** ECDSA with SHA-256 as DER, in base64. */
   readonly signature: string
+  /** A second signature, which covers the placing's `CHECK_FIELDS` too. The first leaves them out, because 0.6.0 drops them. */
+  readonly checksSignature?: string
   /** Certificates by which earlier authorities vouch for later ones, PEM: a receiver may not have heard of the newest yet. */
   readonly bridges?: readonly string[]
 }
@@ -52,8 +54,14 @@ export function signOrder(words: OrderWords, given: OrderTerms, { certificate, k
   const selector = signedSelector(given.selector)
   // When a long selector is signed without its names, the origin's name may be among those dropped, so `here` keeps it a receiver.
   const terms = selector === given.selector ? given : { ...given, selector, here: true }
-  const signature = sign('sha256', textOf(words, terms, at), key).toString('base64')
-  return { ...terms, at, certificate: certificate.raw.toString('base64'), signature }
+  const [signature, checksSignature] = textsOf(words, terms, at).map((text) => sign('sha256', text, key).toString('base64'))
+  return {
+    ...terms,
+    at,
+    certificate: certificate.raw.toString('base64'),
+    signature: signature!,
+    ...(checksSignature && { checksSignature }),
+  }
 }
 
 /**
@@ -71,10 +79,13 @@ export function signedSelector(text: string): string {
 }
 
 /** Returns the signer's certificate, or undefined if the signature does not match exactly this order. */
-export function signerOf(words: OrderWords, { certificate: der, signature, at, ...terms }: OrderSignature): X509Certificate | undefined {
+export function signerOf(words: OrderWords, signed: OrderSignature): X509Certificate | undefined {
+  const { certificate: der, signature, checksSignature = '', at, ...terms } = signed
   try {
     const certificate = new X509Certificate(Buffer.from(der, 'base64'))
-    return verify('sha256', textOf(words, terms, at), certificate.publicKey, Buffer.from(signature, 'base64')) ? certificate : undefined
+    const [text, whole] = textsOf(words, terms, at)
+    const isSigned = verify('sha256', whole ?? text, certificate.publicKey, Buffer.from(whole ? checksSignature : signature, 'base64'))
+    return isSigned ? certificate : undefined
   } catch {
     return undefined // The certificate is malformed, or has another type of key.
   }
@@ -96,6 +107,14 @@ export function bridgesOf({ bridges = [] }: OrderSignature): X509Certificate[] {
   } catch {
     return [] // The signer is then accepted only if this node already knows its authority.
   }
+}
+
+/** The text without the fields for the checks, and the whole text if the order has such fields. */
+function textsOf(words: OrderWords, terms: OrderTerms, at: number): [Buffer] | [Buffer, Buffer] {
+  const placing = { ...words.placing }
+  for (const field of CHECK_FIELDS) delete placing[field]
+  const text = textOf({ ...words, placing }, terms, at)
+  return CHECK_FIELDS.some((field) => words.placing?.[field] !== undefined) ? [text, textOf(words, terms, at)] : [text]
 }
 
 function textOf(words: OrderWords, { selector, here = false, content = '' }: OrderTerms, at: number): Buffer {

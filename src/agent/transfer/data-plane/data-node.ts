@@ -71,6 +71,7 @@ const STORE_WARNINGS = {
   failed: 'store-work-failed',
   replacing: 'directory-replaced',
   kept: 'changed-files-kept',
+  rescued: 'own-files-rescued',
   unrecorded: 'written-files-not-recorded',
 } as const
 

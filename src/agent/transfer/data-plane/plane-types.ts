@@ -1,4 +1,5 @@
 /** The values that the main thread and the data plane's thread exchange. Other folders import the types from `data-plane.ts`. */
+import type { Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import type { Priority, Yielding } from '../../../core/lib/priority.ts'
 import type { SourceTls } from '../sources/source-tls.ts'
 import type { MemberLimits } from '../../base/rights/member-limits.ts'
@@ -128,7 +129,14 @@ export interface ReachedNode {
  * If the path has changed since and may be half-written, the publication fails with `path-changed` (sources/finished-source.ts).
  */
 export type PublishInput =
-  | { path: string; isKept?: boolean; isFresh?: boolean; hasTimes?: boolean; choice?: SourceChoice | undefined; orderedAt?: number }
+  | ({
+      path: string
+      isKept?: boolean
+      isFresh?: boolean
+      hasTimes?: boolean
+      choice?: SourceChoice | undefined
+      orderedAt?: number
+    } & Allowing)
   | UrlInput
 
 export interface FetchOptions {

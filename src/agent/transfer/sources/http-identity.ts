@@ -2,6 +2,7 @@
 import { hash } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
+import { isFixedDate } from './fixed-dates.ts'
 import type { Validator } from './source.ts'
 
 /** The properties of the whole content, from an answer's headers. Kept as the validator of a partial content. */
@@ -17,7 +18,11 @@ export interface Identity {
   readonly totalBytes: number | undefined
   /** A hash of the path to which redirects have led, if there were any. */
   readonly redirectedTo?: string
+  /** See `withDateBelieved`. */
+  readonly isDateBelieved?: true
 }
+
+const HASH = /[0-9a-f]{32}/i
 
 /** Reads the identity off an answer: a 200, or a 206 whose Content-Range tells the whole length. */
 export function identify(status: number, headers: IncomingHttpHeaders): Identity {
@@ -45,7 +50,7 @@ export function redirectOf(asked: URL, answered: URL): Pick<Identity, 'redirecte
  * the same date and length. An ETag that holds a hash is still believed.
  */
 export function isRedirectedElsewhere(held: Identity | undefined, found: Pick<Identity, 'redirectedTo'> | undefined): boolean {
-  return held?.redirectedTo !== undefined && held.redirectedTo !== found?.redirectedTo && !/[0-9a-f]{32}/i.test(held.etag ?? '')
+  return held?.redirectedTo !== undefined && held.redirectedTo !== found?.redirectedTo && !HASH.test(held.etag ?? '')
 }
 
 /** Whether an answer of an object store shows signs that the store has unpacked the object. S3 itself names a strong ETag and a length. */
@@ -74,14 +79,26 @@ function tellsVersions(identity: Identity): boolean {
   return hasStrongEtag(identity) || identity.isDateStrong
 }
 
-/**
- * Whether a later order may rely on a held identity. nginx makes its ETag of the date and the length, so that ETag misses a second change
- * within a second just as the date does.
- */
+/** Whether a later order may rely on a held identity. An ETag that is made of the date and the length proves no more than they do. */
 function isSettled(held: Identity): boolean {
-  const { etag, lastModified = '', totalBytes, isDateStrong } = held
-  const isOfDate = etag === `"${(Date.parse(lastModified) / 1000).toString(16)}-${totalBytes?.toString(16)}"`
-  return isDateStrong || (hasStrongEtag(held) && !isOfDate)
+  return (held.isDateStrong || hasOwnEtag(held)) && !restsOnFixedDate(held)
+}
+
+/** Whether only a fixed date and the length tell this version from others, so that another build may have the same identity. */
+export function restsOnFixedDate(identity: Identity | undefined): boolean {
+  if (identity === undefined || identity.isDateBelieved === true) return false
+  return isFixedDate(Date.parse(identity.lastModified ?? '')) && !hasOwnEtag(identity)
+}
+
+/**
+ * Whether there is a strong ETag that the server has not derived from the date. nginx, Apache, Caddy and Werkzeug write the length beside
+ * the date. IIS writes the date alone, lighttpd a decimal checksum of both, and Starlette their MD5.
+ */
+function hasOwnEtag(identity: Identity): boolean {
+  const { etag = '', lastModified, totalBytes = NaN } = identity
+  if (!hasStrongEtag(identity) || lastModified === undefined) return hasStrongEtag(identity)
+  if (HASH.test(etag)) return !etag.includes(hash('md5', `${Date.parse(lastModified) / 1000}.0-${totalBytes}`))
+  return !/^"(?:\d{6,}|[0-9a-f]+:[0-9a-f]+)"$/i.test(etag) && ![10, 16, 36].some((radix) => etag.includes(totalBytes.toString(radix)))
 }
 
 /** Whether an answer is the held version: its validators are the same, and at least one of them tells versions apart. */

@@ -229,6 +229,7 @@ class HttpFetch {
     const { headers } = first.answer
     // A server that ignores conditions sends the whole content. If its validators show the held version, the body is not read.
     if (this.#isHeld(first.answer)) return undefined
+    const canAskForMore = hasStrongValidator(this.#identity!) && offersRanges(first.answer)
     const validator = (): string | undefined => versionText(this.#identity!)
     return {
       totalBytes: this.#identity!.totalBytes,
@@ -238,6 +239,7 @@ class HttpFetch {
         return validator()
       },
       ignoresRanges: first.repeated > 0,
+      mayBeCut: first.answer.endsWithConnection && this.#identity!.totalBytes === undefined && !canAskForMore,
       ranges: this.#isBounded && first.answer.status === 206 ? 'given' : offersRanges(first.answer) ? 'offered' : undefined,
       chunks: this.#chunks(first),
     }

@@ -74,6 +74,8 @@ export interface SourceStream {
   readonly validator: Validator | undefined
   /** The source has begun before the offset: those bytes are read and dropped. */
   readonly ignoresRanges?: boolean
+  /** The body has no length and ends with its connection, and the source cannot be asked for more. So a cut would go unnoticed. */
+  readonly mayBeCut?: boolean
   /** The source says that it gives ranges, or has just given one. */
   readonly ranges?: 'offered' | 'given' | undefined
   /**

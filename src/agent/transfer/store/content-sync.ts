@@ -24,6 +24,7 @@ export class ContentSync<Content extends ContentCore> {
   cleanStamp: FileStamp | undefined
   /** The result of the recovery is only in memory, so the next start must verify the chunks again. */
   #isRecoveryUnsaved = false
+  #areNamesSynced = false
   #recovering: Promise<void> | undefined
   #finishing: Promise<void> | undefined
   readonly #content: Content
@@ -112,6 +113,12 @@ export class ContentSync<Content extends ContentCore> {
   /** Makes the manifest and the directory durable, for a content that has to outlast a power cut after all. Rejects with errno errors. */
   async keep(): Promise<void> {
     await Promise.all([this.#content.load().manifestFile.sync(), this.#syncDirectories()])
+  }
+
+  /** Makes the saved manifest and the written bytes durable, and at the first call their names. Rejects with errno errors. */
+  async syncWritten(): Promise<void> {
+    await Promise.all([this.#areNamesSynced ? this.#content.load().manifestFile.sync() : this.keep(), this.#content.pages.sync()])
+    this.#areNamesSynced = true
   }
 
   #syncDirectories(): Promise<unknown> {

@@ -227,6 +227,8 @@ export interface StoredContent {
   readonly selfCheck: Promise<void> | undefined
   /** Fills missing chunks from `fromChunk` on with equal chunks on this disk, from other contents or from this one. */
   reuse(fromChunk: number): Promise<{ chunks: number; bytes: number }>
+  /** Makes the written chunks of a live content durable. Its recovery checks all chunks, so the list of them is not synced. */
+  sync(): Promise<void>
   /** Makes a complete content durable; until then a restart finds it partial. */
   finish(): Promise<void>
   /** See `StoreOperations.stageEarly`. */

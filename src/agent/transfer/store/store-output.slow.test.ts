@@ -305,3 +305,20 @@ test('temporary files that a crash left beside a destination are removed at the 
     [],
   )
 })
+
+test('a large file that was moved into place is told from an edit that keeps its size and time, by its manifest', async (context) => {
+  const version = (name: string): Sample => makeSample(randomBytes(name, 17 * 1024 * 1024))
+  const { store, content, out, dest } = await makeBed(context, version('first'))
+  const options = {
+    overwrite: true,
+    rescueRoots: [join(out, 'rescued')],
+    placing: { times: true },
+    attributes: { mode: 0o644, modifiedAtMs: 5000 },
+  }
+  await content.output(dest, options)
+  fs.utimesSync(dest, 9, 9)
+  assert.equal((await (await put(store, version('second'))).output(dest, options)).files?.rescued, undefined)
+  fs.writeFileSync(dest, 'edit', { flag: 'r+' })
+  fs.utimesSync(dest, 5, 5)
+  assert.equal((await (await put(store, makeSample(randomBytes('third', 100)))).output(dest, options)).files?.rescued?.count, 1)
+})

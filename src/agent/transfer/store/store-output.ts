@@ -2,7 +2,9 @@
  * Writes a complete content of the store to a path of this machine. src/outputs does the writing, for the command line too.
  * This module turns its failures into PolycastErrors, and removes the asides that a crash left next to a destination.
  */
+import { constants } from 'node:fs'
 import { basename, dirname } from 'node:path'
+import type { Manifest } from '../../../core/content/manifest.ts'
 import { closing } from '../../../outputs/disk/closing.ts'
 import { namesIn } from '../../../outputs/disk/directory.ts'
 import { openTrusted } from '../../../outputs/disk/planted.ts'
@@ -19,6 +21,8 @@ import { pooled } from '../../../outputs/mounts/pool-calls.ts'
 
 export type { OutputSource } from '../../../outputs/output-source.ts'
 export type { OutputOptions, Written } from '../../../outputs/output.ts'
+
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = constants
 
 /** Writes `source` to `dest`, an absolute path or one relative to the working directory. Rejects with a PolycastError. */
 export async function writeOutput(
@@ -45,6 +49,24 @@ export function beginEarlyStage(
   // A directory is staged only at a vacant place. A file may replace another, whose record decides about its rights.
   const records = source.treeBytes === 0 ? host.records : undefined
   return new EarlyStage(source, dest, options, { ...host, followCopy, records }, room)
+}
+
+/** See `OutputHost.isContent`. The file has the length of the content. */
+export async function matchesManifest(path: NativePath, findManifest: () => Manifest | undefined): Promise<boolean | undefined> {
+  try {
+    const manifest = findManifest()
+    if (manifest?.isComplete !== true) return undefined
+    return await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
+      for (let chunk = 0; chunk < manifest.knownChunks; chunk++) {
+        const bytes = Buffer.allocUnsafe(manifest.chunkBytes(chunk))
+        const { bytesRead } = await handle.read(bytes, 0, bytes.length, manifest.chunkOffset(chunk))
+        if (!manifest.verifyChunk(chunk, bytes.subarray(0, bytesRead))) return false
+      }
+      return true
+    })
+  } catch {
+    return undefined // The output then judges the file by its stamp.
+  }
 }
 
 /**

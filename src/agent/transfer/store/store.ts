@@ -66,7 +66,7 @@ import type { ManifestChecks } from './disk/manifest-file.ts'
 import { DeliveredRecords } from '../../../outputs/delivered.ts'
 import { MIN_BATCH_ENTRIES, runBatchHere, type RunBatch } from '../../../outputs/disk/file-batches.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
-import { beginEarlyStage, writeOutput, type OutputOptions, type Written } from './store-output.ts'
+import { beginEarlyStage, matchesManifest, writeOutput, type OutputOptions, type Written } from './store-output.ts'
 import { rangeIdsOf } from './range-id.ts'
 import { Room } from './space/room.ts'
 import { SentVersions } from './space/sent-versions.ts'
@@ -648,6 +648,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
         ...log,
         lostLocks: () => this.leftoversCleared.then(() => this.#asides.lostLocks),
         records: this.delivered,
+        isContent: (id, path) => matchesManifest(path, () => this.find(id)?.manifest),
         runBatch: this.runBatch,
         isReserved: (parent, name) => this.#isOwn(parent, name),
         tell: (event) => this.report({ type: 'output', ...event }),

@@ -613,6 +613,10 @@ export class Content implements StoredContent, ContentCore {
     return this.#sync.keep().catch(this.onDiskError)
   }
 
+  sync(): Promise<void> {
+    return this.#sync.syncWritten().catch(this.onDiskError)
+  }
+
   /** See `ContentSync.settle`. */
   async settle(): Promise<FileStamp | undefined> {
     await this.#output.early?.source.window?.saveRing()

@@ -12,11 +12,12 @@ export interface LocalSource {
 
 /** Its files are closed when the command ends. Errors: path-…, usage, rules-unusable, link-not-copied, source-empty, cancelled. */
 export async function openLocal(context: Context, order: SendOrder): Promise<LocalSource> {
-  const [{ UploadSource }, { choiceOf }, { findPath }, { refuseSecretSources }] = await Promise.all([
+  const [{ UploadSource }, { choiceOf }, { findPath }, { refuseSecretSources }, { allowingWriters }] = await Promise.all([
     import('../../../agent/transfer/data-plane/uploads/upload-source.ts'),
     import('../../../agent/deliveries/orders/sending/order-choice.ts'),
     import('../../../agent/deliveries/orders/uploading/found-path.ts'),
     import('../../../agent/base/keys/own-secrets.ts'),
+    import('../../../agent/transfer/sources/open-sources.ts'),
   ])
   const { source: path, placing } = order
   const { api, interrupted, closed } = context
@@ -26,5 +27,7 @@ export async function openLocal(context: Context, order: SendOrder): Promise<Loc
   if (secretsIn !== undefined) await refuseSecretSources(secretsIn, path, order)
   const choice = await choiceOf(order, { kind: 'path', path }, (await findPath(path))?.isTree, secretsIn)
   const signal = AbortSignal.any([interrupted, closed])
-  return { source: await UploadSource.open(path, { hasTimes: placing?.times === true, choice, signal }), rules: choice?.rules ?? [] }
+  // A watch holds back the files that have changed and are still open.
+  const { allow } = order.checkedAt === undefined ? order : allowingWriters(order)
+  return { source: await UploadSource.open(path, { hasTimes: placing?.times === true, choice, allow, signal }), rules: choice?.rules ?? [] }
 }

@@ -9,7 +9,6 @@ import { Failure, failure, ignoring } from '../../client/failure.ts'
 import { compressedText, formatBytes, formatDuration, printable } from '../../terminal/formatting.ts'
 import { bar, percent } from '../../terminal/live-lines.ts'
 import { openLocal } from './local-source.ts'
-import { asOneDirectory, isTooOldFor } from './older-agent.ts'
 import { UploadRequests } from './upload-requests.ts'
 import { WindowSender } from './window-sender.ts'
 
@@ -39,10 +38,8 @@ const MAX_TIMER_MS = 2 ** 31 - 1
  * Uploads the source, and returns the order to give next, with the time that is left of its timeout.
  * Errors: those of reading the path and of the routes of uploads, upload-unsupported, upload-timeout.
  */
-export async function upload(context: Context, given: SendOrder): Promise<{ order: SendOrder; result: UploadedEvent }> {
-  const { source, rules } = await openLocal(context, given)
-  const isOlder = await isTooOldFor(context, given)
-  const order = isOlder ? asOneDirectory(context, given) : given
+export async function upload(context: Context, order: SendOrder): Promise<{ order: SendOrder; result: UploadedEvent }> {
+  const { source, rules } = await openLocal(context, order)
   for (const warning of source.warnings) context.note(`polycast: ${printable(warning)}\n`)
   const { timeoutMs = 0 } = order
   // The agent could not take the name from a path of Windows.
@@ -52,7 +49,7 @@ export async function upload(context: Context, given: SendOrder): Promise<{ orde
   const amount = `${formatBytes(uploadedBytes)} of ${formatBytes(totalBytes)}${compressedText(uploadedBytes, result.wireBytes)} in ${formatDuration(durationMs)}`
   const rest = uploadedBytes < totalBytes ? '; the cluster had the rest' : ''
   context.note(`polycast: uploaded ${printable(source.path)} from this machine to ${printable(node)}: ${amount}${rest}\n`)
-  const named = { source: contentId, name, uploaded: { ...source.attributes, mode: source.attributes.mode & (isOlder ? 0o755 : 0o777) } }
+  const named = { source: contentId, name, uploaded: source.attributes }
   const left = timeoutMs === 0 ? {} : { timeoutMs: Math.max(MIN_LEFT_MS, timeoutMs - durationMs) }
   return { order: { ...order, ...named, ...left, ...(rules.length === 0 ? {} : { exclude: rules }) }, result }
 }

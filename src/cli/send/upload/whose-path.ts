@@ -6,6 +6,7 @@ import type { Context } from '../../client/context.ts'
 import { failure, ignoring } from '../../client/failure.ts'
 import { isOwnHost } from '../../client/token.ts'
 import { printable } from '../../terminal/formatting.ts'
+import { refuseHiddenWriters } from './hidden-writers.ts'
 import { openLocal } from './local-source.ts'
 import { UploadRequests } from './upload-requests.ts'
 
@@ -43,7 +44,10 @@ export async function isUploaded(context: Context, order: SendOrder, isAgentPath
   if (!mayRead) return true
   if (found === undefined) return own !== undefined
   if (own === undefined) return tell(node, '; this machine has no such path')
-  if (found.fileId !== undefined && found.fileId === own.fileId) return !isNear && tell(node, '; it is the same here')
+  if (found.fileId !== undefined && found.fileId === own.fileId) {
+    await refuseHiddenWriters(context, order)
+    return !isNear && tell(node, '; it is the same here')
+  }
   if (found.isTree === own.isTree && found.bytes === own.bytes && (await isSameContent(context, order)))
     return tell(node, '; it is the same here')
   throw await failure('path-ambiguous', { path, node })

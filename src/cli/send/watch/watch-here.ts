@@ -10,13 +10,13 @@ import { realPath } from '../../../outputs/native-path.ts'
 import { failure } from '../../client/failure.ts'
 import type { AgentInfo } from '../../../agent/api/http/schemas/schemas.ts'
 
-/** The order as it is, or without `here` where the destination on this machine is the source itself. Errors: usage, selector-invalid. */
+/** Leaves this machine out of the order if its destination is the source itself. Errors: usage, selector-invalid. */
 export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise<SendOrder> {
-  const { isReceiver, parseSelector } = await import('../../../agent/cluster/membership/selector.ts')
+  const { isHereOf, isReceiver, parseSelector } = await import('../../../agent/cluster/membership/selector.ts')
   const selector = parseSelector(order.selector)
   // A selector looks at name and tags, and at whether the member has a port for deliveries.
   const self: Member = { ...agent, address: '', gossipPort: 0, swarmPort: 1, status: 'alive', incarnation: 0, protocol: 0 }
-  if (!isReceiver(selector, self, agent.name, order.here)) return order
+  if (!isHereOf(order) || !isReceiver(selector, self, agent.name, true)) return order
   const { wantedPath } = await import('../../../agent/deliveries/orders/receiving/wanted-path.ts')
   const { dest = '', name = basename(order.source) } = order
   const wanted = resolve(agent.destRoots[0] ?? '/', wantedPath({ dest, name }))
@@ -24,7 +24,7 @@ export async function sparingSource(order: SendOrder, agent: AgentInfo): Promise
   if (!isWithin(source, target)) return order
   const isNamed = isReceiver(selector, self, agent.name)
   if (source === target && !isNamed) return { ...order, here: false }
-  const remedy = isNamed ? `Take ${agent.name} out of --to` : 'Leave --here out'
+  const remedy = isNamed ? `Take ${agent.name} out of --to` : 'Add --no-here'
   throw await failure('usage', {
     reason: `This machine would write each delivery to ${target}, which --watch would take for the next change. ${remedy}, or give another --dest.`,
   })

@@ -57,7 +57,7 @@ export class Sender {
   #laggards = new Laggards()
   #open: Open | undefined
   /** The agent's name and whether it receives, as of the last order. Undefined until the agent has answered once. */
-  #self: { readonly name: string; readonly here: boolean | undefined } | undefined
+  #self: { readonly name: string; readonly here: boolean } | undefined
   /** Orders of this version that the agent has refused in a row. */
   #refusals = 0
   /** No member is tried again before this time. */
@@ -66,6 +66,8 @@ export class Sender {
   #saidAway: ReadonlySet<string> = new Set()
   #hasSaidUnanswered = false
   #hasBegunAny = false
+  /** The selector was good at first, and has since lost all machines of a term. */
+  #hasGroupShrunk = false
   /** Set once the watch has to end: with this exit code, or this error. */
   #end: number | Failure | undefined
 
@@ -153,10 +155,14 @@ export class Sender {
   /** The agent is asked each time: its tags and its roots may change while it runs. */
   async #sparingOrder(): Promise<SendOrder> {
     const agent = await this.#get('GET /v1/agent', {})
-    const order = await sparingSource(this.#order, agent)
-    if (order !== this.#order && this.#self?.here !== false)
+    const spared = await sparingSource(this.#order, agent)
+    if (spared !== this.#order && this.#self?.here !== false)
       this.#tell('on this machine the destination is the watched path itself, so only the other members get deliveries')
-    this.#self = { name: agent.name, here: order.here }
+    const here = (await import('../../../agent/cluster/membership/selector.ts')).isHereOf(spared)
+    this.#self = { name: agent.name, here }
+    // The watch itself serves each member when that is back, so no delivery has to wait for one.
+    const order: SendOrder = { ...spared, here, requireAll: false }
+    if (this.#hasGroupShrunk) order.allow = [...(order.allow ?? []), 'selector-unmatched']
     // A writer may begin before the agent lists the source. Agents before 0.3 refuse the field.
     const { checkedAt } = this.#source
     return checkedAt === undefined || /^0\.[12]\./.test(agent.version) ? order : { ...order, checkedAt }
@@ -177,10 +183,12 @@ export class Sender {
       const refusal = await asFailure(error)
       // A mistake in the ignore file is fixed by the next change to it.
       const isMistake = refusal.body.code === 'rules-unusable' && this.#hasBegunAny
+      const isSlip = refusal.body.code === 'selector-unmatched' && !this.#hasBegunAny
+      this.#hasGroupShrunk ||= refusal.body.code === 'selector-unmatched'
       // After Ctrl-C a refused order is as good as a cancelled one. Any other error means that the delivery may go on.
       const isRefused = open.begunAt === undefined && refusal.body.code !== 'api-unreachable'
       if (this.#context.interrupted.aborted) this.#end = isRefused ? INTERRUPTED : refusal
-      else if (isFinal(refusal) && !isMistake) this.#end = refusal
+      else if (isSlip || (isFinal(refusal) && !isMistake)) this.#end = refusal
       else this.#refused(refusal)
     }
     this.#source.wasRead()
@@ -237,7 +245,7 @@ export class Sender {
   }
 
   #tellAway(receivers: readonly Member[]): void {
-    const isAway = ({ name, status }: Member): boolean => (status === 'dead' || status === 'left') && !this.#laggards.has(name)
+    const isAway = ({ name, status, isStopped }: Member): boolean => (status === 'dead' || isStopped === true) && !this.#laggards.has(name)
     const away = receivers.filter(isAway).map(({ name }) => name)
     const news = away.filter((name) => !this.#saidAway.has(name))
     if (news.length > 0) this.#tell(`away, and getting the newest version when back: ${listed(news)}`)
@@ -250,7 +258,8 @@ export class Sender {
     const selector = parseSelector(this.#order.selector)
     const { members } = await this.#get('GET /v1/members', {})
     this.#pollMs = members.length * POLL_MS_PER_MEMBER
-    return members.filter((member) => isReceiver(selector, member, this.#self?.name ?? '', this.#self?.here))
+    const leftOut = this.#self?.here === false ? this.#self.name : undefined
+    return members.filter((member) => member.name !== leftOut && isReceiver(selector, member, '', true))
   }
 
   /** Undefined if the agent has refused the order, or has lost it. */

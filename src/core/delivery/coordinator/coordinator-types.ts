@@ -27,6 +27,8 @@ export interface MemberDirectory {
   live(): Iterable<string>
   /** Whether the order's selector matches a known member. */
   isSelected(name: string): boolean
+  /** Whether the order was given for this very machine, so that it must have a receipt even if it retires. */
+  isNamed(name: string): boolean
   /** How long a dead member has been gone, ms. It is 0 for a member that is waited for in any case, such as one that the selector names. */
   goneForMs(name: string): number
 }

@@ -43,6 +43,7 @@ class Harness {
         get: (name) => (this.lookups++, { status: this.dead.has(name) ? 'dead' : 'alive', address: this.addressOf(name) }),
         live: () => names,
         isSelected: () => true,
+        isNamed: () => false,
         goneForMs: () => 0,
       },
       supply: { state: () => 'open', isRenewable: () => this.isRenewable, trackerAddress: () => undefined, sentBytes: () => 0 },

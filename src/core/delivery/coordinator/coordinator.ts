@@ -8,7 +8,7 @@
  * After a restart or a failover a new machine resumes from the order in the ledger. An input about one member costs the same however many
  * members there are, apart from a logarithm. Only the start, the end, a new ticket and a new batch touch each member that they concern.
  */
-import { givenAtOf } from '../order.ts'
+import { givenAtOf, hasTimeout } from '../order.ts'
 import { shortfallOf, wasTooLate } from '../receipt.ts'
 import type { Failure, MemberReceipt } from '../receipt.ts'
 import { CoordinatorContext } from './coordinator-context.ts'
@@ -140,7 +140,7 @@ export class Coordinator<Request> {
 
   get #timeoutAt(): number {
     const { order } = this.#context.options
-    return order.timeoutMs === 0 ? Infinity : givenAtOf(order) + order.timeoutMs
+    return hasTimeout(order) ? givenAtOf(order) + order.timeoutMs : Infinity
   }
 
   #handleUnended({ is, run }: Unended<Request>, input: Exclude<CoordinatorInput<Request>, ReceiverRequest>): void {

@@ -104,8 +104,8 @@ export class RunningDelivery<Request> {
     this.#due.step = this.#due.rescue = false
     if (step && this.policy.advance()) {
       const { failed, declined, done } = this.roster.counts
-      // A standing order that has failed everywhere must not replace one that works.
-      if (!this.policy.isStanding || (failed + declined > 0 && done === 0)) return true
+      // A standing order must not replace one that works if it has failed everywhere, or if nobody has run its hook `once`.
+      if (!this.policy.isStanding || (failed + declined > 0 && done === 0) || this.policy.isFirstDue) return true
       // If the group is empty, the source may still fail to open. The order must not replace one that works until the source has answered.
       if (context.options.order.opening === undefined) {
         this.policy.stand()
@@ -156,21 +156,20 @@ export class RunningDelivery<Request> {
     else if (recipient.hasBegun === true && recipient.receipt === undefined) this.#beginGrace(recipient)
     else if (this.policy.isThrough) this.#forget(recipient)
     else if (recipient.receipt !== undefined) return
-    else if (order.requiresAll === true && member?.isStopped === true) this.#beginGrace(recipient)
+    else if (member?.isStopped === true && (order.requiresAll === true || !this.#goesOnWithoutOff)) this.#beginGrace(recipient)
     // An order with a timeout also waits for a member that has left, as it may be rebooting.
     else if (member?.status === 'left' && !this.policy.waitsUntilTimeout) this.#settleAbsent(recipient)
     else this.#beginGrace(recipient)
   }
 
-  /**
-   * A rollout that is standing, or that skips absent members, stops counting one that will not return. One that has had its turn keeps its
-   * result.
-   */
+  /** The order stops counting a member that will not return. One that has had its turn keeps its result. */
   retired(name: string): void {
     const recipient = this.roster.get(name)
-    const { rollout, standing, requiresAll } = this.#context.options.order
-    const mayShrink = rollout !== undefined && (rollout.skipsAbsent === true || (standing !== undefined && requiresAll !== true))
-    if (recipient === undefined || recipient.isLive || !mayShrink) return
+    const { order, members } = this.#context.options
+    if (recipient === undefined || recipient.isLive) return
+    const isStandingRollout = order.rollout !== undefined && this.policy.isStanding
+    const isDispensable = isStandingRollout || (!members.isNamed(name) && this.#mayLeaveOut(recipient))
+    if (order.rollout?.skipsAbsent !== true && (order.requiresAll === true || !isDispensable)) return
     if (recipient.receipt === undefined ? recipient.hasBegun !== true : isAbsent(recipient.receipt)) this.#forget(recipient)
   }
 
@@ -365,20 +364,45 @@ export class RunningDelivery<Request> {
     const { name, receipt } = recipient
     const member = options.members.get(name)
     if (member?.isAwaited === true) return
-    if (receipt === undefined && member?.loss !== undefined) return this.#settleAbsent(recipient)
+    // A member that only seems dead may answer within its grace period, so a standing order waits for it.
+    const isSure = options.order.skipsOff === true || member?.isStopped === true
+    if (receipt === undefined && (member?.loss !== undefined || (isSure && this.#isExcused(recipient))))
+      return this.#settleAbsent(recipient)
     const program = recipient.hasBegun === true ? options.order.steps?.program : undefined
     const graceMs = program === undefined ? options.graceMs : program.trialMs + RESTARTS_MS
     if (!this.policy.waitsUntilTimeout && receipt === undefined && !this.#graces.has(name)) this.#graces.set(name, now + graceMs)
   }
 
+  get #goesOnWithoutOff(): boolean {
+    return this.policy.isStanding || this.#context.options.order.rollout?.skipsAbsent === true
+  }
+
+  /** A member that has gone in its turn keeps its receipt, since the content may be the cause. So does the last member of all. */
+  #mayLeaveOut({ name }: Recipient): boolean {
+    const hasTurn = this.#context.options.order.rollout !== undefined && this.policy.isTurnOf(name)
+    return !hasTurn && (this.roster.size > 1 || this.policy.isStanding)
+  }
+
   /**
-   * Removes an absent member from a standing order. The list would otherwise grow without end, because the machines of an auto-scaling
-   * group come and go by the thousand.
+   * Whether a member that is off is left out, and only named. A standing rollout still counts the dead ones: it may be this node that is
+   * cut off, and they would all get an untried content at once.
    */
-  #forget(recipient: Recipient): void {
+  #isExcused(recipient: Recipient): boolean {
+    const { order, members } = this.#context.options
+    const { requiresAll, skipsOff, rollout } = order
+    if (requiresAll === true || this.policy.isThrough || !this.#mayLeaveOut(recipient)) return false
+    if (!this.policy.isStanding) return skipsOff === true
+    return rollout === undefined || (rollout.skipsAbsent !== true && members.get(recipient.name)?.isStopped === true)
+  }
+
+  /**
+   * Removes an absent member from the order. The list of a standing order would otherwise grow without end, because the machines of an
+   * auto-scaling group come and go by the thousand. With `isOff` the order names the member as left out.
+   */
+  #forget(recipient: Recipient, isOff = false): void {
     this.roster.remove(recipient)
     this.#release(recipient)
-    this.#context.record({ t: 'order-member-gone', member: recipient.name })
+    this.#context.record({ t: 'order-member-gone', member: recipient.name, ...(isOff && { isOff }) })
     this.#due.step = true
   }
 
@@ -388,6 +412,7 @@ export class RunningDelivery<Request> {
   }
 
   #settleAbsent(recipient: Recipient): void {
+    if (recipient.hasBegun !== true && this.#isExcused(recipient)) return this.#forget(recipient, true)
     this.#settle(recipient, (recipient.hasBegun === true ? vanishedReceipt : absentReceipt)(this.#context, recipient))
   }
 

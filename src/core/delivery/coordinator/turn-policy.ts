@@ -87,9 +87,9 @@ export class TurnPolicy<Request> {
     return this.isStanding && !this.#isThrough && this.#rolling?.batches.lacksTrials(this.#rolling.rollout) === true
   }
 
-  /** Whether the member that has the turn is to run the hook `once`. */
+  /** Whether the member that has the turn is to run the hook `once`. A latecomer never is, also if all earlier members have gone. */
   get isFirstDue(): boolean {
-    return this.#rolling?.batches.isFirstDue === true
+    return !this.#isThrough && this.#rolling?.batches.isFirstDue === true
   }
 
   get retryAt(): number {

@@ -1,7 +1,7 @@
 /** The receipts that the coordinator writes for members that cannot write their own. */
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import { givenAtOf } from '../order.ts'
-import { hungDiskText, type Failure, type MemberReceipt } from '../receipt.ts'
+import { hungDiskText, OFF_REASONS, type Failure, type MemberReceipt } from '../receipt.ts'
 import type { CoordinatorOptions } from './coordinator-types.ts'
 import type { Recipient } from './roster.ts'
 
@@ -28,7 +28,7 @@ export function absentReceipt(moment: Moment, recipient: Recipient): MemberRecei
   const { name } = recipient
   const member = members.get(name)
   if (member?.loss !== undefined) return { ...failedReceipt(moment, recipient, member.loss), status: 'unreachable' }
-  if (member?.status !== 'left') return unreachable(moment, recipient, member === undefined ? 'no member has that name' : 'it is dead')
+  if (member?.status !== 'left') return unreachable(moment, recipient, OFF_REASONS[member === undefined ? 'unknown' : 'dead'])
   const params = member.isStopped === true ? { name, stopped: ': its agent is stopped' } : { name }
   return { ...failedReceipt(moment, recipient, describe({ code: 'member-left', params })), status: 'left' }
 }

@@ -1,5 +1,5 @@
 /** Merges the replica of an order with its new coordinator's own knowledge. `own` is the order as that node had it in an earlier term. */
-import { givenAtOf, rankOf } from '../order.ts'
+import { givenAtOf, hasTimeout, rankOf } from '../order.ts'
 import type { OrderEnd } from '../order.ts'
 import { isAbsent, isHelpedByTicket } from '../receipt.ts'
 import type { MemberReceipt } from '../receipt.ts'
@@ -48,7 +48,7 @@ function doneOnlyIn({ members }: ReplicatedOrder, replica: ReplicatedOrder): str
  * way to them. Or it ended the order without knowing them, because they joined under the origin while that was cut off.
  */
 function reopened(own: ReplicatedOrder, replica: ReplicatedOrder, now: number): string[] {
-  const isLate = own.timeoutMs > 0 && now >= givenAtOf(own) + own.timeoutMs
+  const isLate = hasTimeout(own) && now >= givenAtOf(own) + own.timeoutMs
   if (own.ended !== undefined || isLate || (replica.ended !== undefined && (replica.ended.isCancelled || replica.rollout !== undefined)))
     return []
   const isUnserved = (receipt: MemberReceipt | null): boolean =>

@@ -8,6 +8,7 @@ import { parseAddress } from '../../../agent/base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../../agent/base/errors.ts'
 import { awakeClock } from '../../../agent/base/time/clock.ts'
 import { onAbort, unlessAborted, within } from '../../../agent/base/waiting.ts'
+import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { ArchivedRelease } from '../../../agent/deliveries/orders/destinations/archived-release.ts'
 import type { Steps } from '../../../agent/deliveries/orders/rolling/steps.ts'
 import type { HostSession } from '../host-session.ts'
@@ -15,6 +16,7 @@ import { operatorName } from '../../shared/host-list.ts'
 import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
 import { openHosts, type HostSettings, type OpenedHost } from '../open-hosts.ts'
 import { patienceAfter } from '../logins.ts'
+import { mayBeOverwritten } from '../sending/overlap.ts'
 import { writerName } from '../writer-name.ts'
 import { AbsentHosts } from './absent-hosts.ts'
 import { ClusterKeys } from './cluster-keys.ts'
@@ -22,6 +24,7 @@ import type { AgentWishes } from '../../host/host-agent.ts'
 import { findSites, type ProbedHost } from './host-sites.ts'
 import { listedHistory, mergedHistory } from './merged-history.ts'
 import { commandName, takeAll, type LockedHost, type OnWait } from './release-turn.ts'
+import type { LastSwitch } from '../../host/last-switch.ts'
 import { validEntries } from '../../shared/release-log.ts'
 import { HOOK_TIMEOUTS_PER_SWITCH } from '../../shared/switch-time.ts'
 import { claimState, type StateFolder } from '../../shared/state-folder.ts'
@@ -50,6 +53,7 @@ interface ReadyHost {
   /** Undefined if the command has only this host, which then needs no port for others. */
   readonly place: PortPlace | undefined
   releases: readonly ArchivedRelease[]
+  lastSwitch: LastSwitch | undefined
 }
 
 export class TemporaryCluster {
@@ -73,6 +77,17 @@ export class TemporaryCluster {
 
   constructor(settings: ClusterSettings) {
     this.#settings = settings
+  }
+
+  /** The releases that each host knew at the start. */
+  get logs(): (readonly ArchivedRelease[])[] {
+    return this.#hosts.map(({ releases }) => releases)
+  }
+
+  /** For each host that runs a release which no host's log has: the switch to that release. */
+  get unlisted(): LastSwitch[] {
+    const listed = new Set(this.logs.flat().map(({ id }) => id))
+    return this.#hosts.flatMap(({ lastSwitch }) => (lastSwitch === undefined || listed.has(lastSwitch.id) ? [] : lastSwitch))
   }
 
   /** Resolves with the URL of the API once each host is a member, has failed or is late. `close` must follow in any case. */
@@ -104,6 +119,16 @@ export class TemporaryCluster {
       return settling.finally(awakeClock.schedule(NOTE_AFTER_MS, note))
     }
     await Promise.allSettled(this.#hosts.map(settleHost))
+  }
+
+  /** The hosts among these that another deploy may have overwritten. */
+  async findOverwritten(receipts: readonly Receipt[], hasHook: boolean): Promise<string[]> {
+    const settings = { cacheFolder: this.#settings.cacheFolder, hasHook }
+    const look = async ({ session }: ReadyHost): Promise<string[]> => {
+      const receipt = receipts.find(({ member }) => member === session.name)
+      return receipt && (await mayBeOverwritten(receipt, settings, (script) => session.call('lists.look', script))) ? [session.name] : []
+    }
+    return (await Promise.all(this.#hosts.map(look))).flat()
   }
 
   /** Ends the hosts' processes and this machine's agent. */
@@ -170,8 +195,10 @@ export class TemporaryCluster {
       name: host.session.name,
       tryLock: async () => {
         const answer = await step(host.session, host.session.call('releases.lock', this.#command), signal).catch(() => undefined)
-        if (answer?.releases !== undefined) host.releases = validEntries(answer.releases)
-        return answer?.holder
+        if (answer?.releases === undefined) return answer?.holder
+        host.releases = validEntries(answer.releases)
+        host.lastSwitch = answer.lastSwitch
+        return answer.holder
       },
       unlock: () => step(host.session, host.session.call('releases.unlock', null), signal).catch(() => undefined),
     })
@@ -207,9 +234,9 @@ export class TemporaryCluster {
     const wishes = { name: session.name, writerName: writerName(), cacheFolder, isCleaning, file, tree, releaseDest, ...hooked }
     const opening = targets.length > 1 ? session.call('port.open', { port: relayPort }) : undefined
     const calls = Promise.all([opening, session.call('agent.prepare', wishes)])
-    const [place, { releases, warnings }] = await step(session, calls)
+    const [place, { releases, warnings, lastSwitch }] = await step(session, calls)
     for (const warning of warnings) this.#settings.note(`${session.name}: ${warning}`)
-    return { session, place, releases: validEntries(releases) }
+    return { session, place, releases: validEntries(releases), lastSwitch }
   }
 
   async #findSites(): Promise<Map<string, SitePlace>> {

@@ -8,8 +8,9 @@ import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
 import { isReliable, isSame, type Look } from '../../../outputs/disk/look.ts'
 import { NOT_TO_THEM, notWritable, OutputFailure, overtaken } from '../../../outputs/failures.ts'
+import { isListInDoubt } from '../../../outputs/hazards/plan-facts.ts'
+import { hasNewIds, idsAfter } from '../../../outputs/hazards/source-lineage.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
-import { MAX_LEFT_BYTES, PathTally } from '../../../outputs/path-tally.ts'
 import { isGiven, isTime, needsChange } from '../../../outputs/phases/adjusting.ts'
 import { countSteps } from '../../../outputs/phases/step-counts.ts'
 import type { PlacedFiles } from '../../../outputs/placing.ts'
@@ -44,6 +45,8 @@ export interface Committed {
   readonly retiming: string
   /** The first entry that another program has replaced or removed meanwhile. */
   readonly disturbed: string | undefined
+  /** The first old file that could not be removed. The delivery fails once the record is written. */
+  readonly stuck: string | undefined
 }
 
 /** A rename fails with these words if another program was quicker. */
@@ -219,17 +222,17 @@ export class DirectCommit {
     }
     const gone = this.#removals.filter(({ found }) => found.kind !== 'directory')
     const stuck = gone.flatMap(({ path, isDisplaced }) => (!isDisplaced && looks.has(files.wordOf(path)) ? path : []))
-    const left = new PathTally(MAX_LEFT_BYTES)
-    for (const path of stuck) left.add(path)
     const counts = countSteps(terms, steps)
     const written = steps.filter(({ entry }) => entry.kind !== 'directory').length - counts.unchanged
-    const isSettled = before?.isBegun === false && dropped.size === 0 && !hasChanges(this.#plan) && steps.every(({ isKnown }) => isKnown)
+    const isAsRecorded = before?.isBegun === false && dropped.size === 0 && !hasNewIds(terms) && destination.record.otherUsers.length === 0
+    const isSettled = isAsRecorded && !hasChanges(this.#plan) && steps.every(({ isKnown }) => isKnown)
     const isTree = steps[0]!.entry.kind === 'directory'
-    const announcing = isTree ? announcingRecord(destination.record, destination.user.uid) : ''
+    const announcing = announcingRecord(destination.record, destination.user.uid)
     const [text, isDurable] = [isSettled ? undefined : this.#record(looks, stuck), steps.length > 1]
     const editing = text === undefined ? undefined : this.#saved && editingRecord(destination.record, this.#saved, text, isDurable)
     return {
-      files: { ...counts, written, removed: gone.length - stuck.length, ...(left.count > 0 && { left: left.list() }) },
+      files: { ...counts, written, removed: gone.length - stuck.length },
+      stuck: stuck[0],
       recording: text === undefined ? '' : writingRecord(destination.record, text, isDurable) + announcing,
       editing: editing && editing + announcing,
       retiming: givingTimes(isTree && this.#lacksTime(steps[0]!, undefined) ? [steps[0]!] : [], this.#wordOf),
@@ -263,7 +266,14 @@ export class DirectCommit {
     for (const [path, known] of excluded) for (const entry of known) lines.add(formatLine(path, entry))
     for (const path of isBegun ? dropped.keys() : lingeringPaths([...stuck, ...excluded.keys()]))
       for (const entry of dropped.get(path) ?? []) lines.add(formatLine(path, { ...entry, mark: undefined }))
-    const head = { content: this.#ids.contentId, isBegun, at, hasSeveralSources: terms.attributes?.hasSeveralSources }
+    const head = {
+      content: this.#ids.contentId,
+      isBegun,
+      isPartial: (isBegun && isListInDoubt({ ...destination, otherUsers: destination.record.otherUsers })) || undefined,
+      at,
+      hasSeveralSources: terms.attributes?.hasSeveralSources,
+      sourceIds: idsAfter(terms),
+    }
     return formatRecord(destination.path, head, [...lines])
   }
 

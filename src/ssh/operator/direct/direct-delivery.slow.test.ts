@@ -5,12 +5,14 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
+import { mayBeOverwritten } from '../sending/overlap.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fail } from '../../../agent/base/errors.ts'
 import { ManualClock } from '../../../agent/base/testing/manual-clock.ts'
 import { LinkPaces } from '../../../agent/deliveries/contents/updates/link-paces.ts'
 import { NeedsAgent } from './needs-agent.ts'
-import { LocalHost, NOBODY, skipWithout, type Tools } from './testing/local-host.ts'
+import { LocalHost, NOBODY, skipWithout, type LocalWish, type Tools } from './testing/local-host.ts'
 
 const GNU = { skip: skipWithout('gnu') }
 const AS_ROOT = { skip: GNU.skip || (process.getuid!() !== 0 && 'NOT RUN: it needs root') }
@@ -74,7 +76,8 @@ test('a large file of the right size is hashed whole only if it begins with the 
   put(host.sources, { 'app/same': bytes, 'app/start': bytes, 'app/end': bytes })
   put(host.home, { 'app/same': bytes, 'app/start': Buffer.from(bytes).fill('b', 0, 1), 'app/end': Buffer.from(bytes).fill('b', MIB) })
   host.fake('b2sum', `echo "$@" >>"${host.at('hashed')}"; real "$@"`)
-  assert.deepEqual((await host.send('app', 'app')).files, { written: 2, unchanged: 1, found: 1, removed: 0, changedHere: 0 })
+  const { rescued, ...counts } = (await host.send('app', 'app')).files!
+  assert.deepEqual([counts, rescued?.paths], [{ written: 2, unchanged: 1, found: 1, removed: 0, changedHere: 0 }, ['end', 'start']])
   execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
   assert.deepEqual(fs.readFileSync(host.at('hashed'), 'utf8').match(/\.\/app\/\w+/g), ['./app/end', './app/same'])
 })
@@ -85,7 +88,7 @@ test('a file goes through a link, keeps the mode that the host has chosen, and m
   put(host.home, { 'etc/real': 'old' })
   fs.chmodSync(host.at('etc/real'), 0o600)
   fs.symlinkSync('etc/real', host.at('link'))
-  assert.equal((await host.send('conf', 'link')).path, host.at('etc/real'))
+  assert.equal((await host.send('conf', 'link', { allow: ['source-empty'] })).path, host.at('etc/real'))
   assert.deepEqual([fs.statSync(host.at('link')).size, fs.statSync(host.at('link')).mode & 0o777], [0, 0o600])
   assert.deepEqual(fs.readdirSync(host.at('etc')), ['real'])
 })
@@ -343,6 +346,15 @@ for (const [situation, prevent] of Object.entries(NO_COPY))
     assert.match(files!.warnings!.join(), /etc\/conf was checked with its old owner and mode/)
   })
 
+test('the list of delivered files and its twin have the sticky bit, so that systemd-tmpfiles spares them', GNU, async (t) => {
+  const host = await updating(t)
+  const folders = [host.records, host.at('cache', `polycast-lists-${process.getuid!()}`)]
+  const modes = (): number[] => folders.flatMap((one) => fs.readdirSync(one).map((name) => fs.statSync(join(one, name)).mode & 0o7777))
+  assert.deepEqual(modes(), [0o1600, 0o1644])
+  await host.send('app', 'app')
+  assert.deepEqual(modes(), [0o1600, 0o1644])
+})
+
 test('a host that cannot save the list of delivered files gets them with a warning', GNU, async (t) => {
   const host = await updating(t)
   host.fake('mv', 'case $3 in */placed/*) exit 1 ;; esac; real "$@"')
@@ -359,22 +371,29 @@ test('a folder that the login may not write is named, and not the destination', 
   assert.match((await host.send('app', 'app', { order: { isDryRun: true } })).error!.message, /app\/lib\/large/)
 })
 
-test("after another user's delivery, the next one says that there is another list, and the one after it does not", AS_ROOT, async (t) => {
+test("another user's files in a directory that the source has dropped are refused too", AS_ROOT, async (t) => {
+  const [login, root] = [await updating(t, 'gnu', NOBODY), new LocalHost(t)]
+  const send = (host: LocalHost, wish: LocalWish = {}): Promise<unknown> =>
+    host.send('app', login.at('app'), { order: { cacheFolder: login.at('cache') }, ...wish })
+  fs.rmSync(login.at('app/lib'), { recursive: true })
+  put(root.sources, { 'app/index': 'one', 'app/lib/old': '' })
+  await send(root, { placing: { delete: true } })
+  fs.chownSync(login.at('app/lib'), NOBODY, NOBODY)
+  await send(login, { placing: { delete: true } })
+  fs.rmSync(join(root.sources, 'app/lib'), { recursive: true })
+  await assert.rejects(send(root), /keeps another list. The source lacks .*app\/lib\/large/)
+})
+
+test("after another user's delivery, the next one is refused if old files could stay, and the one after it is not", AS_ROOT, async (t) => {
   const [login, root] = [await updating(t, 'gnu', NOBODY), new LocalHost(t)]
   const order = { cacheFolder: login.at('cache') }
   put(root.sources, { 'app/index': 'one', 'app/of-root': '' })
-  const warningsOf = async (host: LocalHost): Promise<string> =>
-    (await host.send('app', login.at('app'), { order })).files!.warnings?.join() ?? ''
-  assert.match(await warningsOf(root), /the user 65534 has delivered to .*app, and keeps another list/)
-  assert.match(await warningsOf(login), /root, as with --sudo, has delivered to/)
-  assert.equal(await warningsOf(login), '')
-})
-
-test('a delivery into a release warns that it changes that release', GNU, async (t) => {
-  const host = new LocalHost(t)
-  put(host.sources, { conf: 'new' })
-  put(host.home, { 'site/.polycast-releases.json': '', 'site/releases/1/conf': 'old' })
-  assert.match((await host.send('conf', 'site/releases/1/conf')).files!.warnings!.join(), /release/)
+  const send = (host: LocalHost, wish: LocalWish = {}): Promise<unknown> => host.send('app', login.at('app'), { order, ...wish })
+  await assert.rejects(send(root), /the user 65534 has delivered there since, and keeps another list. The source lacks .*app\/lib/)
+  await send(root, { allow: ['old-files-stay'] })
+  await assert.rejects(send(login), /root, as with --sudo, has delivered there since/)
+  await send(login, { allow: ['old-files-stay'] })
+  await send(login)
 })
 
 test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {
@@ -383,10 +402,33 @@ test('with --ssh-clean nothing but the delivery stays', GNU, async (t) => {
   assert.deepEqual([fs.readdirSync(host.at('cache')), namesAt(host)], [[], ['index', 'lib', 'lib/large']])
 })
 
+test('with --ssh-clean, a record that is needed later stays until the login ends', GNU, async (t) => {
+  const host = await updating(t)
+  const hook = { name: 'then-1', command: `cat cache/*/*/data/placed/* >seen`, timeoutMs: 60_000 }
+  const { contentId } = await host.send('app', 'app', { order: { isCleaning: true, needsRecord: true, hook } })
+  assert.deepEqual([fs.readFileSync(host.at('seen'), 'utf8').includes(contentId!), fs.readdirSync(host.at('cache'))], [true, []])
+})
+
+test("another user's delivery of a single file is a sign of an overlap, also with a hook", AS_ROOT, async (t) => {
+  const [login, root] = [new LocalHost(t, 'gnu', NOBODY), new LocalHost(t)]
+  const order = { cacheFolder: login.at('cache') }
+  fs.mkdirSync(order.cacheFolder)
+  fs.chownSync(order.cacheFolder, NOBODY, NOBODY)
+  put(root.sources, { conf: 'of root' })
+  put(login.sources, { conf: 'of the login' })
+  const receipt = (await root.send('conf', login.at('conf'), { order })) as Receipt
+  const run = async (script: string): Promise<string> => execFileSync('sh', ['-c', script], { encoding: 'utf8' })
+  const look = (): Promise<boolean> => mayBeOverwritten(receipt, { ...order, hasHook: true }, run)
+  assert.equal(await look(), false)
+  fs.chownSync(login.at('conf'), NOBODY, NOBODY)
+  await login.send('conf', 'conf', { order, allow: ['own-files'] })
+  assert.equal(await look(), true)
+})
+
 const canMount = spawnSync('unshare', ['--mount', 'test', '-f', '/etc/fstab']).status === 0
 
 test(
-  'a mount point that /etc/fstab lists gets a warning while nothing is mounted there',
+  'a mount point that /etc/fstab lists is refused while nothing is mounted there',
   { skip: GNU.skip || (!canMount && 'NOT RUN: it needs root') },
   () => {
     // The script runs in a mount namespace of its own, where it can cover /etc/fstab.
@@ -399,13 +441,13 @@ test(
     mkdirSync(disk)
     writeFileSync(fstab, '/dev/sdx ' + disk.replaceAll(' ', '\\040') + ' ext4')
     execFileSync('mount', ['--bind', fstab, '/etc/fstab'])
-    const send = async () => console.log((await host.send('fstab', 'disk/file')).files.warnings?.join() ?? 'none')
+    const send = async () => console.log(await host.send('fstab', 'disk/file').then(() => 'none', (error) => error.message))
     await send()
     execFileSync('mount', ['-t', 'tmpfs', 'none', disk])
     await send()
     execFileSync('umount', ['--lazy', disk])`
     const printed = execFileSync('unshare', ['--mount', process.execPath, '--input-type=module', '-e', script], { encoding: 'utf8' })
-    assert.match(printed, /^\/etc\/fstab lists .*it's home\/disk, but nothing is mounted there\..*\nnone\n$/)
+    assert.match(printed, /^Nothing is mounted at .*it's home\/disk, which \/etc\/fstab lists\..*\nnone\n$/)
   },
 )
 

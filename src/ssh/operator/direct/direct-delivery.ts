@@ -10,19 +10,22 @@ import { closedParentText, wantedPath } from '../../../agent/deliveries/orders/r
 import { failureOfCheck, failureOfPlain } from '../../../agent/deliveries/releases/hooks.ts'
 import type { DifferenceMode, NoDifference } from '../../../core/lib/difference-terms.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
+import { allows } from '../../../core/lib/hazards/hazard-table.ts'
 import { parentMode } from '../../../outputs/disk/rights.ts'
-import { disturbed, isDisturbed, OutputFailure } from '../../../outputs/failures.ts'
+import { cannotRemove, disturbed, isDisturbed, OutputFailure } from '../../../outputs/failures.ts'
+import { checkHazards } from '../../../outputs/hazards/plan-hazards.ts'
 import type { LockTimes } from '../../../outputs/locks/lock-holders.ts'
 import { PathTally } from '../../../outputs/path-tally.ts'
 import { isGiven } from '../../../outputs/phases/adjusting.ts'
-import { checkRemovedShare, PreviewLists, removedShare, warningOfShare } from '../../../outputs/phases/step-counts.ts'
-import type { LockOwner, PlacedFiles } from '../../../outputs/placing.ts'
-import { otherListWarning } from '../../shared/other-lists.ts'
+import { checkRemovedShare, PreviewLists, removedShare } from '../../../outputs/phases/step-counts.ts'
+import type { LockOwner, PlacedFiles, Rescued } from '../../../outputs/placing.ts'
 import type { RemoteShell } from '../../shared/remote-shell.ts'
 import type { SendingPace } from '../../shared/sending-pace.ts'
 import { DirectCommit, hasChanges, type Committed } from './direct-commit.ts'
+import { directFacts } from './direct-facts.ts'
 import { HOOK_TOOLS, runHook, type DirectHook } from './direct-hook.ts'
 import { isLocked, planDirectly, type DirectPlan } from './direct-plan.ts'
+import { DirectRescue } from './direct-rescue.ts'
 import type { DirectSource } from './direct-source.ts'
 import { DirectStage } from './direct-stage.ts'
 import { comparableBytesOf, sendFiles, type SentBatch } from './direct-transfer.ts'
@@ -41,6 +44,8 @@ export interface DirectOrder extends Omit<DestinationWish, 'placing' | 'director
   /** Tests a single file before it is put into place. */
   readonly check?: DirectHook | undefined
   readonly isCleaning: boolean
+  /** The record is read again after the delivery (sending/overlap.ts). With `isCleaning` it then goes only when the login ends. */
+  readonly needsRecord?: boolean
   /** `auto` by default. */
   readonly differences?: DifferenceMode | undefined
   /** A time limit may be too short for even a small delivery, so its bytes stay on the host after a break. */
@@ -70,8 +75,8 @@ export interface HostNeed {
 export interface DirectWatch {
   /** An agent would do better for this reason, but a shell will do. */
   prefersAgent(reason: string): Promise<void>
-  /** Only an agent is safe from other users, for this reason. The promise resolves if the host cannot run one. */
-  avoidsRace(reason: string): Promise<void>
+  /** Only an agent is safe from other users, for this reason. Resolves with false if the host cannot run one. A dry run may get true. */
+  avoidsRace(reason: string): Promise<boolean>
   /** Another writer has the destination's lock. Undefined when the wait is over. */
   waitsFor(holder: string | undefined): void
   /** `olderId` is the content that was last delivered there. */
@@ -111,6 +116,7 @@ export class DirectDelivery {
   /** The batches of changed blocks: the bytes of files that they gave, and those among them that were on the host. */
   readonly #blocks = { rebuiltBytes: 0, reusedBytes: 0 }
   #noDifference: NoDifference | undefined
+  #rescued: Rescued | undefined
   #stopListening: () => void = () => undefined
 
   constructor(remote: RemoteShell, order: DirectOrder, watch: DirectWatch) {
@@ -126,7 +132,7 @@ export class DirectDelivery {
     const { signal, isDryRun } = this.#order
     this.#stopListening = onAbort(signal, () => this.#shell.remote.abort(signal.reason))
     try {
-      return isDryRun ? await this.#preview(await this.#plan()) : { ...(await this.#deliver()), ...this.#checked }
+      return isDryRun ? await this.#preview(await this.#plan(await this.#survey())) : { ...(await this.#deliver()), ...this.#checked }
     } catch (error) {
       if (isPolycastError(error, 'hook-failed'))
         return { status: 'failed', error: serialiseError(error), receivedBytes: this.#sent.bytes, reusedBytes: 0, ...this.#checked }
@@ -138,7 +144,7 @@ export class DirectDelivery {
     }
   }
 
-  async #plan(): Promise<DirectPlan> {
+  async #survey(): Promise<HostDestination> {
     const { source, hook, check, isCleaning, isDryRun } = this.#order
     const sourceNames = sourceNamesOf(source)
     const isDirectory = (name: string): boolean => source.entries.kindAt(source.indexes.get(name) ?? 0) === 'directory'
@@ -155,7 +161,21 @@ export class DirectDelivery {
     if (source.totalBytes > MAX_COMPARED_BYTES && destination.way.has(destination.path))
       await this.#watch.prefersAgent('it may have most of a large source')
     if (!isDryRun && (await source.isSparse())) await this.#watch.prefersAgent('the source has a sparse file')
-    return planDirectly(this.#shell, destination, source)
+    return destination
+  }
+
+  #plan(destination: HostDestination): Promise<DirectPlan> {
+    return planDirectly(this.#shell, destination, this.#order.source)
+  }
+
+  /** Refuses a plan that removes more than its order allows, or that meets a hazard. */
+  async #judge(plan: DirectPlan): Promise<void> {
+    const { terms, steps, race } = plan
+    const facts = directFacts(this.#shell, plan, this.#order.isCleaning)
+    checkRemovedShare(terms.placing, facts.path, () => removedShare(steps, facts.removed.count))
+    await checkHazards(facts)
+    if (race === undefined || (await this.#watch.avoidsRace(race)) || allows(terms.placing, 'dest-open-to-others')) return
+    throw OutputFailure.refused({ code: 'dest-open-to-others', params: { path: facts.path, reason: race } })
   }
 
   async #preview(plan: DirectPlan): Promise<DirectOutcome> {
@@ -163,17 +183,17 @@ export class DirectDelivery {
     const [sorted, removed, stage] = [new PreviewLists(terms), new PathTally(), new DirectStage(this.#shell, plan)]
     for (const step of steps) sorted.add(step, step.entry.path || files.name)
     for (const { path, found } of removals) if (found.kind !== 'directory') removed.add(path || files.name)
-    const warning = warningOf(plan)
-    const preview = { ...sorted.lists, removed: removed.list(), lackingBytes: stage.bytes, ...(warning !== undefined && { warning }) }
+    const preview = { ...sorted.lists, removed: removed.list(), lackingBytes: stage.bytes }
     const outcome = { path: this.#path, preview, receivedBytes: 0, reusedBytes: 0 }
     try {
-      checkRemovals(plan)
+      await this.#judge(plan)
       const closed = [...stage.tops.keys()].find((home) => isLocked(plan, home))
       if (closed !== undefined) throw denied(stage.shownIn(closed))
       await stage.checkRoom(false)
-      return { ...outcome, status: 'done' }
+      const rescued = await new DirectRescue(this.#shell, plan).foresee()
+      return { ...outcome, preview: { ...preview, ...(rescued && { rescued }) }, status: 'done' }
     } catch (error) {
-      if (this.#shell.remote.ended.aborted) throw error
+      if (this.#shell.remote.ended.aborted || error instanceof NeedsAgent) throw error
       return { ...outcome, status: 'failed', error: serialiseError(wordedFailure(error, this.#path, true)) }
     }
   }
@@ -182,12 +202,6 @@ export class DirectDelivery {
     let first: PlacedFiles | undefined
     for (let tries = 1; ; tries++) {
       const plan = await this.#planInTurn()
-      const warning = warningOf(plan)
-      if (warning !== undefined && tries === 1) this.#warnings.add(warning)
-      for (const one of plan.warnings) this.#warnings.add(one)
-      const { record, path } = plan.destination
-      if (this.#order.source.isTree && plan.terms.placing.delete !== true)
-        for (const uid of record.otherUsers) this.#warnings.add(otherListWarning(uid, path))
       const stage = new DirectStage(this.#shell, plan)
       try {
         const committed = await this.#carryOut(plan, stage)
@@ -208,12 +222,16 @@ export class DirectDelivery {
   async #planInTurn(): Promise<DirectPlan> {
     for (;;) {
       const surveyedAt = Date.now()
-      const plan = await this.#plan()
-      const { destination, race } = plan
-      checkRemovals(plan)
-      if (race !== undefined) {
-        await this.#watch.avoidsRace(race)
-        this.#warnings.add(`Another user could have redirected this delivery, because ${race}. Only the relayed way rules that out.`)
+      const destination = await this.#survey()
+      let plan: DirectPlan
+      try {
+        plan = await this.#plan(destination)
+        await this.#judge(plan)
+      } catch (error) {
+        // The plan was made without the lock, so a refusal may come from the files of another writer that the surveyed list lacks.
+        const isDoubted = error instanceof OutputFailure && destination.missingParent === undefined
+        if (isDoubted && !(await this.#lock.covers(destination, false, surveyedAt))) continue
+        throw error
       }
       await this.#makeParent(destination)
       if (await this.#lock.covers(destination, hasChanges(plan) || destination.record.kept !== undefined, surveyedAt)) return plan
@@ -249,6 +267,7 @@ export class DirectDelivery {
     }
     const staged = await stage.finish(source, digests)
     if (stage.files.length > 0) await this.#check(stage)
+    this.#rescued = (await new DirectRescue(this.#shell, plan).run(staged)) ?? this.#rescued
     // A host that has begun to change its files also records them and runs its hook, whatever happens here.
     this.#stopListening()
     return new DirectCommit(plan, stage, { ids: await source.ids, digests: await digests, staged }).run(this.#shell, this.#lock)
@@ -333,20 +352,23 @@ export class DirectDelivery {
   async #conclude(
     { destination, steps, terms }: DirectPlan,
     stage: DirectStage,
-    { files, recording, editing, retiming }: Committed,
+    { files, recording, editing, retiming, stuck }: Committed,
   ): Promise<DirectOutcome> {
-    const { source, hook, id, isCleaning } = this.#order
+    const { source, hook, id, isCleaning, needsRecord = false } = this.#order
     const { record, path, user } = destination
     const { contentId } = await source.ids
     if (source.attributes.hasSeveralSources === true && steps[0]!.action === 'make') this.#warnIfClosed(path, steps[0]!.rights.mode)
     const lessons = isCleaning ? undefined : this.#watch.lessons()
     const ending = stage.forgetting() + (lessons === undefined ? '' : savingLessons(record, lessons))
     const ask = (script: string): Promise<Answer> => this.#shell.ask('the writing of the record', script, { paths: steps.length })
-    const edited = isCleaning || editing === undefined ? undefined : await ask(ending + editing)
-    const rest = isCleaning ? removingRecords(record, user.uid) : edited?.one('unrecorded') === '' ? '' : recording
+    const isRecording = !isCleaning || needsRecord
+    if (isCleaning && needsRecord) this.#shell.atExit('records', removingRecords(record, user.uid))
+    const edited = !isRecording || editing === undefined ? undefined : await ask(ending + editing)
+    const rest = !isRecording ? removingRecords(record, user.uid) : edited?.one('unrecorded') === '' ? '' : recording
     const script = (edited === undefined ? ending : '') + rest + this.#lock.releasing(retiming)
     const answer = script === '' ? undefined : await ask(script)
-    if (source.isTree && answer?.one('unrecorded') === 'yes') this.#warnings.add(UNRECORDED)
+    if (source.isTree && !isCleaning && answer?.one('unrecorded') === 'yes') this.#warnings.add(UNRECORDED)
+    if (stuck !== undefined) throw OutputFailure.refused({ code: 'dest-unfinished', params: { path } }, cannotRemove(path, stuck))
     const { bytes, wireBytes, isCompressed } = this.#sent
     // The list of a directory is part of its content. It counts as received if the host had none of the files.
     const listBytes = source.isTree && files.unchanged === 0 && bytes > 0 ? source.entries.offsetAt(1) : 0
@@ -357,7 +379,11 @@ export class DirectDelivery {
       ...(this.#noDifference && { noDifference: this.#noDifference }),
       ...{ contentId, path, receivedBytes, reusedBytes: source.totalBytes - receivedBytes },
       ...(isCompressed && wireBytes < bytes && { wireBytes: wireBytes + listBytes }),
-      files: { ...files, ...(this.#warnings.size > 0 && { warnings: [...this.#warnings] }) },
+      files: {
+        ...files,
+        ...(this.#rescued && { rescued: this.#rescued }),
+        ...(this.#warnings.size > 0 && { warnings: [...this.#warnings] }),
+      },
     }
     if (hook === undefined) return { ...outcome, status: 'done' }
     this.#stopListening()
@@ -367,17 +393,4 @@ export class DirectDelivery {
     const error = failureOfPlain(result, path)
     return { ...outcome, hook: result, ...(error === undefined ? { status: 'done' } : { status: 'failed', error: serialiseError(error) }) }
   }
-}
-
-function shareOf({ steps, removals }: DirectPlan): ReturnType<typeof removedShare> {
-  return removedShare(steps, removals.filter(({ found }) => found.kind !== 'directory').length)
-}
-
-function checkRemovals(plan: DirectPlan): void {
-  checkRemovedShare(plan.terms.placing, plan.destination.path, () => shareOf(plan))
-}
-
-function warningOf(plan: DirectPlan): string | undefined {
-  const isSuspect = plan.terms.before === undefined && plan.removals.some(({ isDisplaced }) => !isDisplaced)
-  return isSuspect ? warningOfShare(plan.terms.placing, plan.destination.path, () => shareOf(plan)) : undefined
 }

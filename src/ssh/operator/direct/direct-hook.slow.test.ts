@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -11,6 +11,7 @@ import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { RemoteShell } from '../../shared/remote-shell.ts'
 import { runHook } from './direct-hook.ts'
 import { HostShell } from './host-shell.ts'
+import { LocalHost, skipWithout } from './testing/local-host.ts'
 
 const CALL = { deliveryId: 'send-1', action: 'deliver', path: '/srv/app', dest: '/srv/app' } as const
 const LONG_MS = 600_000
@@ -49,6 +50,7 @@ for (const program of ['dash', 'bash', 'busybox sh']) {
       'exec ls /proc/self/fd',
       'exec grep -e SigIgn -e SigBlk /proc/self/status',
       'seq 20000',
+      'sh -c "exit 3"\necho restarted',
     ]) {
       const expected = JSON.stringify({ ...(await runAsAgent(command)), durationMs: 0 })
       for (const show of [undefined, () => undefined])
@@ -83,3 +85,24 @@ for (const program of ['dash', 'bash', 'busybox sh']) {
     while (!existsSync(join(home, 'ended'))) await sleep(20)
   })
 }
+
+for (const tools of ['gnu', 'busybox'] as const)
+  test(
+    `with ${tools}, a check finds the destination's siblings, but no file that it may derive`,
+    { skip: skipWithout(tools) },
+    async (t) => {
+      const host = new LocalHost(t, tools)
+      const many = Object.fromEntries(Array.from({ length: 120 }, (_, index) => [`part ${index}`, '.']))
+      const files = { ...many, '.env': 'env ', conf: 'old ', 'conf.d/site': 'site ', 'conf.db': 'in use' }
+      mkdirSync(host.at('etc/conf.d'), { recursive: true })
+      for (const [name, text] of Object.entries(files)) writeFileSync(host.at('etc', name), text)
+      writeFileSync(join(host.sources, 'conf'), 'new ')
+      const names = readdirSync(host.at('etc'))
+      const command = 'cd "${POLYCAST_PATH%/*}" && cat .env conf conf.d/* part* && echo derived >conf.db && rm conf.db'
+      const { status, beforeHook } = await host.send('conf', 'etc/conf', {
+        order: { check: { name: 'check', command, timeoutMs: LONG_MS } },
+      })
+      assert.deepEqual([status, beforeHook!.output], ['done', `env new site ${'.'.repeat(120)}`])
+      assert.deepEqual([readdirSync(host.at('etc')), readFileSync(host.at('etc/conf.db'), 'utf8')], [names, 'in use'])
+    },
+  )

@@ -7,6 +7,8 @@
  *
  *     ending = ( "in-time" / "late" ) " " [ exit-code / signal-name ] " end-of-" MARK LF
  */
+import { posix } from 'node:path'
+import { stoppingAtFailure } from '../../../agent/deliveries/releases/hook-command.ts'
 import type { HookResult } from '../../../agent/deliveries/releases/hook-result.ts'
 import { MAX_OUTPUT_BYTES, resultOf, variablesOf, type HookCall } from '../../../agent/deliveries/releases/hooks.ts'
 import { NOT_SHOWN, OutputLines } from '../../../agent/deliveries/releases/output-lines.ts'
@@ -27,13 +29,16 @@ export const HOOK_TOOLS = ['sed', 'tail', 'sleep', 'dd'] as const
 /** The most output that travels while the hook runs. */
 const MAX_SHOWN_BYTES = 2 * 1024 * 1024
 const READ_BYTES = 16 * 1024
+/** The most paths for one `ln` or `rm`. */
+const MAX_BATCH = 100
 
 /** Resolves with the result even if the command fails. `show` gets its lines as they come. Errors: ssh-lost. */
 export async function runHook(shell: HostShell, hook: DirectHook, call: HookCall, show?: (lines: string[]) => void): Promise<HookResult> {
   const { name, timeoutMs } = hook
   const end = `end-of-${shell.mark}`
   const parts = [waiter(hook, call, shell.tools.has('setsid')), watchdog(timeoutMs, end), reader(show ? MAX_SHOWN_BYTES : 0, end)]
-  const script = `${parts.join('\n')}\n{ waiter 2>&1 | watchdog; } 3>&1 2>/dev/null | reader`
+  const running = `${parts.join('\n')}\n{ waiter 2>&1 | watchdog; } 3>&1 2>/dev/null | reader`
+  const script = call.action === 'check' && call.path !== call.dest ? amongSiblings(call, running) : running
   const { prelude } = shell
   const startedAt = performance.now()
   // The hook gets the login's own environment and directory.
@@ -48,6 +53,17 @@ export async function runHook(shell: HostShell, hook: DirectHook, call: HookCall
   return resultOf(name, { result, output: Buffer.from(text, 'latin1'), ...cause }, startedAt, timeoutMs)
 }
 
+/** While `running` runs, the stage of a checked file has symlinks to the destination's siblings, by the rule of file-check.ts. */
+function amongSiblings({ path, dest }: HookCall, running: string): string {
+  const [directory, stage, own] = [posix.dirname(dest).replace(/\/$/, ''), posix.dirname(path), posix.basename(dest)].map(shellWord)
+  const onEntries = (folder: string, test: string, command: string): string => `(set --; for one in ${folder}/* ${folder}/.[!.]*; do
+  ${test} || continue
+  set -- "$@" "$one"; [ $# -lt ${MAX_BATCH} ] || { ${command}; set --; }
+done; [ $# = 0 ] || ${command}) 2>/dev/null`
+  const isLinked = `case \${one##*/} in ${own} | .polycast-*) false ;; ${own}*) [ -d "$one" ] ;; *) [ -e "$one" ] ;; esac`
+  return [onEntries(directory!, isLinked, `ln -s "$@" ${stage}/`), running, onEntries(stage!, '[ -L "$one" ]', 'rm -f "$@"')].join('\n')
+}
+
 /**
  * Runs the hook with its output on descriptor 3, and tells the watchdog of its start, its end and each second. The hook runs in the
  * foreground, because a job in the background ignores SIGINT and SIGQUIT. With setsid it leads a group, which the timeout ends as a whole.
@@ -58,7 +74,7 @@ function waiter({ command, timeoutMs }: DirectHook, call: HookCall, hasSetsid: b
   return `hook() {
   export ${variables.join(' ')}
   # shellcheck disable=SC2016
-  exec ${hasSetsid ? 'setsid ' : ''}/bin/sh -c ${starting} sh ${hookWord(command)} 4>&1 >&3 2>&3 3>&-
+  exec ${hasSetsid ? 'setsid ' : ''}/bin/sh -c ${starting} sh ${hookWord(stoppingAtFailure(command))} 4>&1 >&3 2>&3 3>&-
 }
 waiter() {
   (sleep ${(timeoutMs % 1000) / 1000} || sleep 1; while echo tick && sleep 1; do :; done) 2>/dev/null 3>&- &

@@ -3,18 +3,18 @@
  * A situation that an agent handles with more than a rename ends the plan with `NeedsAgent`, before anything has changed.
  */
 import { posix } from 'node:path'
-import { findDelivered, type Delivered, type DeliveredEntry } from '../../../outputs/delivered.ts'
+import { findDelivered, type DeliveredEntry } from '../../../outputs/delivered.ts'
 import type { Look } from '../../../outputs/disk/look.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { checkKind } from '../../../outputs/early-checks.ts'
 import { NOT_TO_THEM, notWritable } from '../../../outputs/failures.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
 import { needsChange } from '../../../outputs/phases/adjusting.ts'
-import { replacesProgram, warningsOfAbsentDisks, warningsOfCapabilities, warningsOfRelease } from '../../../outputs/phases/plan-warnings.ts'
 import type { PlannedEntry } from '../../../outputs/phases/planned-entries.ts'
 import * as rules from '../../../outputs/phases/step-rules.ts'
-import { releasesAbove } from '../../../outputs/release-links.ts'
-import { findUnnamed } from '../../../outputs/spared.ts'
+import { isRescuing } from '../../../outputs/rescue/rescue-terms.ts'
+import { markForeign } from '../../../outputs/hazards/source-lineage.ts'
+import { findUnnamed, type Unnamed } from '../../../outputs/spared.ts'
 import { findRace } from './direct-races.ts'
 import { DirectRemovals, type Removal } from './direct-removals.ts'
 import type { DirectSource, FileDigest } from './direct-source.ts'
@@ -24,8 +24,8 @@ import { shortHash } from './host-looks.ts'
 import type { HostShell } from './host-shell.ts'
 import { NeedsAgent } from './needs-agent.ts'
 
-export interface DirectPlan extends Record<'dropped' | 'excluded', Delivered['entries']> {
-  readonly terms: rules.Terms
+export interface DirectPlan extends Unnamed {
+  readonly terms: rules.Terms & Pick<DirectSource, 'entries'>
   readonly destination: HostDestination
   readonly files: HostFiles
   /** One for each entry of the content, in its order. None has inner ones. */
@@ -34,8 +34,6 @@ export interface DirectPlan extends Record<'dropped' | 'excluded', Delivered['en
   readonly removals: readonly Removal[]
   /** Why another user could redirect the shell, if that runs as root and the plan changes something. It is worded to follow "because". */
   readonly race: string | undefined
-  /** Sentences for the receipt. A plan without changes has none. */
-  readonly warnings: readonly string[]
 }
 
 /** From `minFileBytes` on, hashing a file takes longer than the round trip in which its first `bytes` are compared. */
@@ -60,21 +58,28 @@ export async function planDirectly(shell: HostShell, destination: HostDestinatio
     before,
     attributes,
     placing,
+    entries: source.entries,
     umask: destination.user.umask,
     mayReplace: true,
     isRelease: false,
+    rescueRoots: isRescuing(placing) ? destination.rescueRoots : undefined,
     source: { id: '', rangeId },
   }
   // Other tools than GNU's and BSD's set no fraction of a second.
   const planned = stat === 'gnu' || stat === 'bsd' ? source.planned : source.planned.map(inWholeSeconds)
   const planner = new Planner(terms, files, destination, removals)
   await planner.inspect(planned, source, alike)
-  const plan = { terms, destination, files, steps: await planner.steps(planned), removals: removals.all(), ...unnamed }
+  const plan = {
+    terms,
+    destination,
+    files,
+    steps: await planner.steps(planned),
+    removals: removals.all(),
+    ...markForeign(terms, unnamed),
+  }
   checkFeasible(plan)
   const isIdle = plan.removals.length === 0 && plan.steps.every((step) => step.action === 'keep' && !needsChange(terms, step))
-  const warnings = warningsOfAbsentDisks(plan.destination.absentDisks)
-  if (isIdle) return { ...plan, race: undefined, warnings }
-  return { ...plan, race: await findRace(plan), warnings: [...warnings, ...(await findWarnings(plan))] }
+  return { ...plan, race: isIdle ? undefined : await findRace(plan) }
 }
 
 /** The fields of a record that come from a file's digest. */
@@ -186,7 +191,7 @@ class Planner {
     const step = rules.makeInstead(terms, planned, place, found, known.length > 0 && ours === undefined)
     // BusyBox's mv follows the link that it is to replace, and fails at one that loops.
     const isRemovedFirst = step.isInTheWay || (isOfHost && this.#destination.stat !== 'gnu')
-    const staying = isRemovedFirst ? this.#removals.displace(entry.path) : undefined
+    const staying = isRemovedFirst ? this.#removals.displace(entry.path, rules.givesWayWhole(terms, entry.path)) : undefined
     if (staying !== undefined) throw rules.holdsOwnFiles(path, entry, files.shown(staying))
     return step
   }
@@ -203,7 +208,7 @@ class Planner {
 }
 
 /** Refuses an owner that the login may not give files to, and finds the steps that only an agent can take. */
-function checkFeasible(plan: Omit<DirectPlan, 'race' | 'warnings'>): void {
+function checkFeasible(plan: Omit<DirectPlan, 'race'>): void {
   const { terms, destination, files, steps, removals } = plan
   const { user, mounts } = destination
   const isRoot = user.uid === 0
@@ -236,16 +241,6 @@ function checkFeasible(plan: Omit<DirectPlan, 'race' | 'warnings'>): void {
     } else if (!isRoot && isLocked(plan, home) && lookAbove(path)?.uid === user.uid) throw needsAgent(path, 'lies in a read-only directory')
   }
   for (const { path, found } of removals) checkUnlinking(path, found)
-}
-
-async function findWarnings({
-  destination: { path, way },
-  files,
-  steps,
-}: Pick<DirectPlan, 'destination' | 'files' | 'steps'>): Promise<string[]> {
-  const dest = await releasesAbove(path, (one) => Promise.resolve(way.has(one)))
-  const losing = await files.findCapable(steps.filter(replacesProgram).map(({ entry }) => entry.path))
-  return [...warningsOfRelease(path, dest), ...warningsOfCapabilities(losing)]
 }
 
 function inWholeSeconds(planned: PlannedEntry): PlannedEntry {

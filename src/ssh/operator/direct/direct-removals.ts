@@ -3,7 +3,7 @@
  * deliveries wrote and the content lacks, and with `delete` all others that the content lacks. Excluded paths stay.
  */
 import { appendTo } from '../../../core/lib/multimaps.ts'
-import { matchesStamp, type Delivered } from '../../../outputs/delivered.ts'
+import { lingeringPaths, matchesStamp, type Delivered } from '../../../outputs/delivered.ts'
 import { isReliable, type Look } from '../../../outputs/disk/look.ts'
 import { splitPath } from '../../../outputs/job.ts'
 import type { Likeness } from '../../../outputs/local-changes.ts'
@@ -43,15 +43,18 @@ export class DirectRemovals {
   async lookAround(): Promise<void> {
     const [files, { planned, entries, placing }] = [this.#files, this.#source]
     if (!this.#source.isTree || files.at('')?.kind !== 'directory') return
-    const paths = [...planned.map(({ entry }) => entry.path), ...this.#dropped.keys()]
+    // A dropped file may lie in a directory of the host, which neither the content nor the record names.
+    const dropped = [...lingeringPaths([...this.#dropped.keys()])].filter((path) => !this.#source.indexes.has(path))
+    const paths = [...planned.map(({ entry }) => entry.path), ...dropped]
     const named = (kind: Look['kind']): string[] => planned.filter(({ entry }) => entry.kind === kind).map(({ entry }) => entry.path)
     const either = (kind: Look['kind']): string[] => {
       const found = new Set(named(kind))
       this.#before?.entries.forEach((known, path) => known.some((one) => one.kind === kind) && found.add(path))
       return [...found]
     }
+    const directories = [...either('directory'), ...dropped.filter((path) => !this.#dropped.has(path))]
     const listed = placing.delete === true ? named('directory') : []
-    let news = await files.look({ paths, directories: either('directory'), links: either('symlink'), listed })
+    let news = await files.look({ paths, directories, links: either('symlink'), listed })
     const isDirectory = (path: string): boolean => files.at(path)?.kind === 'directory'
     const mayGoWhole = (path: string): boolean => {
       const index = this.#source.indexes.get(path)
@@ -84,12 +87,15 @@ export class DirectRemovals {
     return hash === undefined || recorded.length === 0 ? 'unsure' : recorded.includes(shortHash(hash)) ? 'same' : 'other'
   }
 
-  /** Plans to remove an entry that is in the way, with all that is in it. Returns the first path that may not go, if there is one. */
-  displace(path: string): string | undefined {
+  /**
+   * Plans to remove an entry that is in the way, with all that is in it. Returns the first path that may not go, if there is one.
+   * With `isWhole` the host's own files may go too.
+   */
+  displace(path: string, isWhole: boolean): string | undefined {
     this.#displaced.add(path)
     if (this.#files.closed.has(path) && this.#files.at(path)!.kind === 'directory') return path
     for (const inner of this.#others.get(path) ?? []) {
-      const staying = this.#mayGo(inner, true) ? this.displace(inner) : inner
+      const staying = this.#mayGo(inner, true, isWhole) ? this.displace(inner, isWhole) : inner
       if (staying !== undefined) return staying
     }
     return undefined
@@ -113,13 +119,13 @@ export class DirectRemovals {
     return index === undefined ? this.#isInTheWay(splitPath(path)[0]) : this.#source.entries.kindAt(index) !== 'directory'
   }
 
-  #mayGo(path: string, isInTheWay: boolean): boolean {
+  #mayGo(path: string, isInTheWay: boolean, isWhole: boolean = false): boolean {
     const { placing } = this.#source
     const { kind } = this.#files.at(path)!
     if (isExcluded(placing, path, kind === 'directory') || isInStage(path)) return false
     if (splitPath(path)[1] === HISTORY) throw new NeedsAgent(`${this.#files.shown(path)} belongs to a destination of releases`)
     if (kind === 'directory' && this.#files.closed.has(path)) throw new NeedsAgent(`${this.#files.shown(path)} may not be read`)
-    if (placing.delete === true || (isInTheWay && kind === 'directory')) return true
+    if (placing.delete === true || isWhole || (isInTheWay && kind === 'directory')) return true
     const likeness = this.likenessOf(path)
     // Only an agent can compare a file with the checksum that an agent has recorded.
     if (likeness === 'unsure' && this.#files.hashes.has(path))

@@ -14,6 +14,7 @@ import { fail, isPolycastError } from '../../../agent/base/errors.ts'
 import { pathAmong, sourcesByName } from '../../../agent/base/source-choice.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { attributesFor, choiceOf, sparing } from '../../../agent/deliveries/orders/sending/order-choice.ts'
+import { placingWithSource } from '../../../agent/deliveries/orders/sending/source-terms.ts'
 import { blake3 } from '../../../agent/transfer/data-plane/blake3.ts'
 import { rangeIdsOf } from '../../../agent/transfer/store/range-id.ts'
 import { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
@@ -42,8 +43,8 @@ export interface SourceIds {
 export interface FileDigest {
   /** In hex, by the algorithm of a host's tool. */
   readonly hash: string
-  /** As agents record it. They do without it for a single file, which is never removed as an old one. */
-  readonly checksum: number | undefined
+  /** As agents record it. */
+  readonly checksum: number
 }
 
 export class DirectSource {
@@ -82,9 +83,9 @@ export class DirectSource {
 
   /** Aborting the signal ends the reading. Errors: those of `choiceOf` and of `UploadSource.open`; `NeedsAgent`. */
   static async open(order: SendOrder, isTree: boolean, signal: AbortSignal): Promise<DirectSource> {
-    const { source: path, placing = {} } = order
+    const [path, placing = {}] = [order.source, placingWithSource(order)]
     const choice = await choiceOf(order, { kind: 'path', path }, isTree, undefined)
-    const options = { hasTimes: placing.times === true, choice, maxFiles: MAX_DIRECT_FILES, signal }
+    const options = { hasTimes: placing.times === true, choice, allow: order.allow, maxFiles: MAX_DIRECT_FILES, signal }
     const listed = await UploadSource.open(path, options).catch(orNeedsAgent)
     return new DirectSource(listed, order, sparing({ placing, ...(choice && { choice }) }).placing ?? placing)
   }
@@ -150,10 +151,10 @@ export class DirectSource {
   /** The digest of a file's first `bytes`. Errors: as `read`. */
   async digestOf(file: PlannedEntry, algorithm: string, bytes: number): Promise<FileDigest> {
     const hash = createHash(algorithm)
-    let checksum = this.isTree ? 0 : undefined
+    let checksum = 0
     for await (const piece of this.read(file, 0, bytes)) {
       hash.update(piece)
-      if (checksum !== undefined && piece.length > 0) checksum = crc32(piece, checksum)
+      if (piece.length > 0) checksum = crc32(piece, checksum)
     }
     return { hash: hash.digest('hex'), checksum }
   }

@@ -132,9 +132,7 @@ export class DirectStage {
   async freeBytesIn(home: string): Promise<number> {
     const { user } = this.#plan.destination
     const { words } = await this.#shell.ask('df', `df -Pk ${shellWord(`./${home}`)}`)
-    const [, total, used, available] = (/\s(\d+)\s+(\d+)\s+(\d+)\s+\d+%/.exec(words) ?? []).map(Number)
-    // Root may use the reserved blocks. Some file systems report no size at all.
-    return total ? 1024 * (user.uid === 0 ? Math.max(available!, total - used!) : available!) : Infinity
+    return freeBytesIn(words, user.uid)
   }
 
   /**
@@ -165,12 +163,14 @@ export class DirectStage {
 
   /**
    * Checks the hashes of the staged files, gives all staged entries their rights, and syncs them. Returns their looks, and new looks at the
-   * entries that are to go. Rejects with an `OutputFailure` or `NeedsAgent`. Errors: ssh-lost, those of the source.
+   * entries that are to go or to be replaced. Rejects with an `OutputFailure` or `NeedsAgent`. Errors: ssh-lost, those of the source.
    */
   async finish(source: DirectSource, digests: Promise<ReadonlyMap<number, FileDigest>>): Promise<ReadonlyMap<string, Look>> {
     const step = 'the check of the files'
     const { destination, files, removals } = this.#plan
     const { user } = destination
+    const taken = [...this.tops.values()].flat().map(({ entry }) => entry.path)
+    const going = new Set([...removals.map(({ path }) => path), ...(this.#plan.terms.rescueRoots === undefined ? [] : taken)])
     const script = [
       this.#droppingOutdated(),
       hashing(this.files.map(this.wordOf)),
@@ -179,7 +179,7 @@ export class DirectStage {
       // Users other than root cannot move a read-only directory.
       givingModes(this.made, this.wordOf, user, ({ entry, below }) => (entry.kind === 'directory' && !below.includes('/') ? 0o200 : 0)),
       this.#syncing(),
-      onAll('look', [...this.made.map(this.wordOf), ...removals.map(({ path }) => files.wordOf(path))]),
+      onAll('look', [...this.made.map(this.wordOf), ...[...going].map((path) => files.wordOf(path))]),
     ]
     const answer = await this.#shell.ask(step, script.join(''), { paths: this.made.length, bytes: 2 * this.bytes })
     const expected = await digests
@@ -285,6 +285,13 @@ export class DirectStage {
     // With another group than the file that it replaces, the same bits would open it to other users.
     if (entry.kind === 'file' && look.gid !== (rights.gid ?? look.gid)) throw new NeedsAgent(`${path} has a group that the login is not in`)
   }
+}
+
+/** Reads the output of `df -Pk` for a user. */
+export function freeBytesIn(output: string, uid: number): number {
+  const [, total, used, available] = (/\s(\d+)\s+(\d+)\s+(\d+)\s+\d+%/.exec(output) ?? []).map(Number)
+  // Root may use the reserved blocks. Some file systems report no size at all.
+  return total ? 1024 * (uid === 0 ? Math.max(available!, total - used!) : available!) : Infinity
 }
 
 function newName(): string {

@@ -13,6 +13,7 @@ import { orderedRights, type OrderedRights } from '../../../outputs/disk/rights.
 import type { Placing } from '../../../outputs/placing.ts'
 import { joinRecords, relatedPaths } from '../../../outputs/phases/related-records.ts'
 import { CURRENT, HISTORY, RELEASES } from '../../../outputs/release-links.ts'
+import { FINDING_HOME, rescueRootsOf } from '../../shared/rescue-roots.ts'
 import { FUNCTIONS, HASHERS, looksIn, STATS } from './host-looks.ts'
 import { findingRecord, recordPlaceIn, type RecordPlace, type SavedRecord } from './host-record.ts'
 import type { Answer, HostShell } from './host-shell.ts'
@@ -20,7 +21,6 @@ import { checkLinks, machineIn, RESOLVING } from './host-links.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { denied } from './shell-errors.ts'
 import { mountPointsIn } from '../../../outputs/mounts/absent-disks.ts'
-import { isWithin } from '../../../outputs/disk/directory.ts'
 
 export interface DestinationWish extends WantedPlace {
   /** Set for several sources. */
@@ -48,12 +48,16 @@ export interface HostDestination {
   readonly user: { readonly uid: number; readonly groups: readonly number[]; readonly umask: number }
   readonly rights: OrderedRights
   readonly mounts: Mounts
-  /** The mount points at or above the destination that /etc/fstab lists, and that have nothing mounted. */
+  /** The mount points around the destination that /etc/fstab lists, and that have nothing mounted. */
   readonly absentDisks: readonly string[]
   readonly before: Delivered | undefined
+  /** The destination has a record that cannot be read. */
+  readonly isListDamaged: boolean
   readonly record: RecordPlace
   /** Set if the host can edit its record, so that a new one need not travel whole. */
   readonly savedRecord: SavedRecord | undefined
+  /** The folders that may take the host's own files, the best first. */
+  readonly rescueRoots: readonly string[]
   /** The relayed way has left its program or its state. */
   readonly wasRelayed: boolean
 }
@@ -76,7 +80,8 @@ case $(stat --version) in
 esac
 for hasher in ${[...HASHERS.keys()].map(shellWord).join(' ')} ''; do command -v "\${hasher%% *}" >/dev/null && break; done
 who=$(id); uid=\${who#uid=}; uid=\${uid%%[!0-9]*}; home=$(pwd -P)
-say stat $stat; say hasher "$hasher"; say id "$who"; say umask $(umask); say home "$home"`
+say stat $stat; say hasher "$hasher"; say id "$who"; say umask $(umask); say home "$home"
+${FINDING_HOME}`
 
 /** Resolves the destination, and looks at the entries around it that belong to releases. */
 const SURVEYING = `
@@ -116,13 +121,19 @@ export async function surveyDestination(shell: HostShell, wish: DestinationWish)
   const listed = mountPointsIn(answer.raw('fstab').join('\n'))
   const [algorithm, own] = [HASHERS.get(hasher)!, recordIn(shell, answer, 'record')]
   const root = shell.tools.has('sed') ? record.savedIn : undefined
+  const before = await deliveredIn(own, (index) => recordIn(shell, answer, `record${index}`), path, directories)
   return {
     ...{ path, missingParent, way, stat, user, record, mounts, algorithm },
-    absentDisks: listed.filter((point) => point !== '/' && isWithin(point, path) && !mounts.has(point)),
+    absentDisks: listed.filter((point) => point !== '/' && !mounts.has(point)),
     savedRecord: own === undefined || root === undefined ? undefined : { root, text: own.toString(), algorithm },
     isParentLocked: answer.all('locked').length > 0,
     rights: await orderedRights(placing, 0, path, async (database, name) => accountIn(answer, database, name)),
-    before: await deliveredIn(own, (index) => recordIn(shell, answer, `record${index}`), path, directories),
+    before,
+    isListDamaged: own !== undefined && before === undefined && directories?.length !== 0,
+    rescueRoots: rescueRootsOf(
+      { uid: user.uid, start: home, home: answer.one('own-home'), stateHome: answer.one('state-home') },
+      cacheFolder,
+    ),
     wasRelayed: answer.all('relayed').length > 0,
   }
 }

@@ -132,7 +132,7 @@ test("root's shell has a race only if it changes something, and another user can
   const raceAt = async (dest: string, placing: Placing = {}, isChanged: boolean = true): Promise<string> => {
     let race = 'none'
     if (isChanged) fs.writeFileSync(join(host.sources, 'site/sub/page'), (version += 'x'))
-    await host.send('site', dest, { placing, createDirectories: true, watch: { avoidsRace: async (reason) => void (race = reason) } })
+    await host.send('site', dest, { placing, createDirectories: true, watch: { avoidsRace: async (reason) => (race = reason) !== '' } })
     return race
   }
   assert.equal(await raceAt('given', { owner: String(USER) }), 'none', 'new directories are given away in a private stage')
@@ -154,7 +154,7 @@ test("root's shell has a race only if it changes something, and another user can
   assert.match(await raceAt('listed'), /^an access control list .*listed /)
 })
 
-test('a shell warns of a release that it changes in place, and of a program that loses its capabilities', AS_ROOT, async (t) => {
+test('a shell refuses to change a release in place, and to cost a program its capabilities', AS_ROOT, async (t) => {
   const host = new LocalHost(t, 'gnu', NOBODY)
   fs.mkdirSync(host.at('app/releases/1'), { recursive: true })
   fs.writeFileSync(host.at('app/.polycast-releases.json'), '')
@@ -163,6 +163,6 @@ test('a shell warns of a release that it changes in place, and of a program that
   execFileSync('chown', ['-R', `${NOBODY}:${NOBODY}`, host.at('app')])
   host.fake('getcap', 'echo "$1 cap_net_bind_service=ep"')
   fs.writeFileSync(join(host.sources, 'server'), 'two!')
-  const { files } = await host.send('server', 'app/current/')
-  assert.match(files!.warnings!.join(), /belongs to a release.*server loses its capabilities/)
+  await assert.rejects(host.send('server', 'app/current/'), { code: 'dest-has-releases' })
+  await assert.rejects(host.send('server', 'app/current/', { allow: ['dest-has-releases'] }), /server would lack its capabilities/)
 })

@@ -14,9 +14,16 @@ const LOCK = lockNameOf('')
 const PATIENT = { beatMs: 20, deadMs: 1e6, graceMs: 1e6 }
 const IMPATIENT = { beatMs: 20, deadMs: 0, graceMs: 0 }
 
+/** All builds come from one source, as if each were made in the same folder. */
+class BuildHost extends LocalHost {
+  override send(name: string, dest: string, wish: LocalWish = {}): ReturnType<LocalHost['send']> {
+    return super.send(name, dest, { typedSource: '/build/', ...wish })
+  }
+}
+
 /** A host that has the build `old` at `site`, and sources with the builds `slow` and `quick`. */
 async function withBuilds(t: TestContext, tools: Tools = 'gnu', uid?: number): Promise<LocalHost> {
-  const host = new LocalHost(t, tools, uid)
+  const host = new BuildHost(t, tools, uid)
   for (const build of ['old', 'slow', 'quick']) {
     fs.mkdirSync(join(host.sources, build))
     for (const name of ['index', `${build}.js`]) fs.writeFileSync(join(host.sources, build, name), build)
@@ -58,6 +65,19 @@ for (const tools of ['gnu', 'busybox', 'least'] as const)
     assertBuild(host, 'quick')
   })
 
+test("a folder that another delivery makes right after the survey is not taken for the machine's own", GNU, async (t) => {
+  const host = await withBuilds(t)
+  fs.renameSync(join(host.sources, 'quick'), join(host.sources, 'folder'))
+  fs.mkdirSync(join(host.sources, 'quick'))
+  fs.renameSync(join(host.sources, 'folder'), join(host.sources, 'quick/slow.js'))
+  // The watch hears of a sparse file between the survey and the plan.
+  fs.truncateSync(join(host.sources, 'slow/slow.js'), 16 << 20)
+  let rival: Promise<unknown> | undefined
+  await host.send('slow', 'site', { watch: { prefersAgent: async () => void (await (rival ??= host.send('quick', 'site'))) } })
+  assert.ok(rival)
+  assertBuild(host, 'slow')
+})
+
 test('a delivery that finds its files in place still waits for a writer, and then puts them back', GNU, async (t) => {
   const host = await withBuilds(t)
   let second: Promise<unknown> | undefined
@@ -74,7 +94,7 @@ test('a whole delivery between the plan of another one and its lock leaves no mi
   let overtaking: Promise<unknown> | undefined
   // In a directory that is open to all, root asks about the race after its plan and before its lock.
   fs.chmodSync(host.at('site'), 0o777)
-  const avoidsRace = async (): Promise<void> => void (await (overtaking ??= host.send('quick', 'site')))
+  const avoidsRace = async (): Promise<boolean> => (await (overtaking ??= host.send('quick', 'site'))) !== undefined
   await host.send('slow', 'site', { watch: { avoidsRace } })
   assert.deepEqual(fs.readdirSync(host.at('site')).toSorted(), ['index', 'slow.js'])
   assert.equal(fs.readFileSync(host.at('site/index'), 'utf8'), 'old')
@@ -127,6 +147,10 @@ test('a delivery that changes nothing does not touch the directory, and --times 
   fs.utimesSync(join(host.sources, 'slow'), 2, 2)
   await host.send('slow', 'site', { placing: { times: true } })
   assert.equal(fs.statSync(host.at('site')).mtimeMs, 2000)
+  const early = new Date('1965-07-13T19:57:00Z')
+  for (const name of ['index', '']) fs.utimesSync(join(host.sources, 'old', name), early, early)
+  await host.send('old', 'site', { placing: { times: true } })
+  for (const name of ['index', '']) assert.deepEqual(fs.statSync(host.at('site', name)).mtime, early, 'a time before 1970 is kept')
 })
 
 test('a link in the place of the lock is not followed, and does not block the destination', GNU, async (t) => {
@@ -148,9 +172,8 @@ test("root's lock belongs to the directory's owner, who can then take it over", 
   const host = await withBuilds(t)
   fs.chownSync(host.at('site'), NOBODY, NOBODY)
   let owner: number | undefined
-  const { files } = await host.send('slow', 'site', { watch: midway(async () => (owner = fs.statSync(host.at('site', LOCK)).uid)) })
+  await host.send('slow', 'site', { watch: midway(async () => (owner = fs.statSync(host.at('site', LOCK)).uid)) })
   assert.equal(owner, NOBODY)
-  assert.match(files!.warnings!.join(), /Another user could have redirected this delivery, because the user 65534 can change/)
 })
 
 test("in a sticky directory, another user's lock blocks nobody", AS_ROOT, async (t) => {

@@ -26,10 +26,14 @@ export interface RecordPlace {
   readonly login: number
   /** The possible folders of the state, the best first. */
   readonly roots: readonly string[]
+  /** The login may write one of `roots`, or make it. */
+  readonly isWritable: boolean
   /** The stages that a broken delivery has kept. */
   readonly kept: KeptStages | undefined
   /** The other users who have delivered to the destination since this one. */
   readonly otherUsers: readonly number[]
+  /** A delivery has written the parent of a single directory as a whole. */
+  readonly isParentDelivered: boolean
   /** The folder of the state that has the record in the place to which it is written, if any has. */
   readonly savedIn: string | undefined
   /** See `Lessons`. */
@@ -61,6 +65,9 @@ export interface KeptStages {
 const USUAL_STATE_BASES = `case $XDG_CACHE_HOME in /*) cache=$XDG_CACHE_HOME ;; *) cache=$HOME/.cache ;; esac
 set -- /var/tmp "\${TMPDIR:-/tmp}" "$cache" /dev/shm`
 
+/** Tests the first line of the parent's record. */
+const HAS_SEVERAL = 'case $line in *hasSeveralSources*) ;; *) say parent-delivered yes; false ;; esac'
+
 /** Short enough for one argument of a `printf` that is not built in. */
 const PIECE = /.{1,16000}/gsu
 
@@ -68,10 +75,11 @@ const PIECE = /.{1,16000}/gsu
  * The part of the survey that prints the newest record of the destination `$real`, and the facts of a `RecordPlace`. It also finds out
  * whether the relayed way has left anything. An agent names a record by SHA-256, and a host without that tool runs no agent.
  * The records of `relatedPaths` get the keys `record0`, `record1` and so on. `directories` is as for that function, and empty for a file.
+ * The newest record's file is left in `$newest`.
  */
-export function findingRecord(cacheFolder: string | undefined, directories: readonly string[] | undefined): string {
+export function findingRecord(cacheFolder: string | undefined, directories: readonly string[] | undefined, isPrinting = true): string {
   const related = directories?.map((name) => `"$real"/${shellWord(name)}`) ?? ['"${real%/*}"']
-  const isRelated = directories === undefined ? `read -r line <"$newest" && [ "\${line#*hasSeveralSources}" != "$line" ]` : ':'
+  const isRelated = directories === undefined ? `read -r line <"$newest" && ${HAS_SEVERAL}` : ':'
   const printing = related.map((path, index) => `[ $# != 0 ] && find_record ${path} "$@" && ${isRelated} && print_record record${index}`)
   return `
 machine=$(uname -n)
@@ -90,11 +98,12 @@ print_records() {
   bases=$#; for base do
     case $base in /*) ;; *) base=$home/\${base#./} ;; esac
     root=$base/${STATE_PREFIX}$uid; say root "$root"
+    near=$root; until [ -e "$near/." ] || [ -z "$near" ]; do near=\${near%/*}; done; [ ! -w "$near/." ] || say writable yes
     [ ! -e "$base/${ROOT_PREFIX}$uid" ] || say relayed yes
     [ -d "$root" ] && ${IS_PRIVATE} && set -- "$@" "$root"
   done; shift $bases
   ${printing.join('\n')}
-  find_record "$real" "$@" && print_record record && say record-file "$newest"
+  find_record "$real" "$@" && ${isPrinting ? 'print_record record' : ':'} && say record-file "$newest"
   for root do
     for file in "$root/$machine".*/data/agent.log; do [ ! -f "$file" ] || say relayed yes; done
     file=$root/$machine.1/${KEPT_PREFIX}$name; [ ! -f "$file" ] || { read -r line <"$file"; say kept "$line"; }
@@ -103,7 +112,7 @@ print_records() {
 }
 ${cacheFolder === undefined ? USUAL_STATE_BASES : `set -- ${shellWord(cacheFolder.startsWith('/') ? cacheFolder : `./${cacheFolder}`)}`}
 print_records "$@"; say machine "$machine"; say record-name "$name"; say login $$
-[ ! -d "$real" ] || for base do
+[ ! -e "$real" ] || for base do
   for file in "$base/${LISTS_PREFIX}"*/"$machine.$name"; do
     user=\${file%/*}; user=\${user##*-}
     [ ! -f "$file" ] || [ "$user" = "$uid" ] || { [ -n "$newest" ] && [ "$newest" -nt "$file" ]; } || say other-user "$user"
@@ -120,9 +129,11 @@ export function recordPlaceIn(answer: Answer): RecordPlace | undefined {
   const roots = [...new Set(answer.all('root'))]
   return {
     ...{ machine, name, login: Number(login), roots },
+    isWritable: answer.all('writable').length > 0,
     savedIn: roots.find((root) => answer.one('record-file') === `${root}/${machine}.1/data/placed/${name}`),
     forgoneMs: Number(/^\d{1,10}$/.exec(answer.one('forgone'))?.[0] ?? 0),
     kept: stages === undefined ? undefined : { name: stages, key },
+    isParentDelivered: answer.all('parent-delivered').length > 0,
     otherUsers: [...new Set(otherUsers.map(Number))],
   }
 }
@@ -157,7 +168,7 @@ export function savingLessons(place: RecordPlace, { forgoneMs, bytesPerSec }: Le
 export function announcingRecord({ machine, name }: RecordPlace, uid: number): string {
   return `[ -z "$saved" ] || (lists=\${saved%/*}/${LISTS_PREFIX}${uid}; [ -d "$lists" ] || mkdir -m 711 "$lists" || exit
 ls -ldn "$lists" | { read -r mode _ owner _; [ "$owner" = ${uid} ] && case $mode in drwx?-??-*) ;; *) false ;; esac; } &&
-  true >"$lists/${machine}.${name}") 2>/dev/null\n`
+  twin=$lists/${machine}.${name} && true >"$twin" && { [ -k "$twin" ] || chmod 1644 "$twin"; }) 2>/dev/null\n`
 }
 
 /** Shell code that saves the script that cleans up after this login, in case it is killed. */
@@ -213,7 +224,8 @@ export function removingRecords(place: RecordPlace, uid: number): string {
 /** `writing` gives the shell code that fills the file `aside`, and then runs `placing`. */
 function replacingRecord(place: RecordPlace, isDurable: boolean, writing: (aside: string, placing: string) => string): string {
   const [file, aside] = [recordFile(place), `"$slot/data/placed/${place.name}.${place.login}"`]
-  const placing = `${isDurable ? `flush ${aside} && ` : ''}mv -f ${aside} ${file}`
+  // The sticky bit keeps systemd-tmpfiles from removing the record. BSD refuses it, and has no such cleaner.
+  const placing = `{ chmod 1600 ${aside} || :; } && ${isDurable ? `flush ${aside} && ` : ''}mv -f ${aside} ${file}`
   // Some shells compare the times of files only to the second, so an older record in another folder has to go.
   const dropping = inSlots(place, `[ "$root" != "$saved" ] && [ -f ${file} ]`, `rm -f ${file}`)
   return `${writing(aside, placing)}if [ -z "$saved" ]; then say unrecorded yes; say said; else ${dropping}fi\n`

@@ -78,7 +78,7 @@ export class HostShell {
   /** Gives the shell code that keeps the destination's lock during a script with this much work. */
   renewing: (workMs: number) => string = () => ''
   readonly #timed: TimedShell
-  readonly #atExit = { stages: '', lock: '' }
+  readonly #atExit = { stages: '', lock: '', records: '' }
 
   constructor(remote: RemoteShell, clock?: Pick<Clock, 'schedule'>) {
     this.name = remote.target.name
@@ -88,11 +88,11 @@ export class HostShell {
 
   /** The commands that the shell runs when it ends, also after a lost connection. */
   get cleanup(): string {
-    return this.#atExit.stages + this.#atExit.lock
+    return this.#atExit.stages + this.#atExit.lock + this.#atExit.records
   }
 
   /** Sets a part of `cleanup`, from the next script on. */
-  atExit(part: 'stages' | 'lock', commands: string): void {
+  atExit(part: 'stages' | 'lock' | 'records', commands: string): void {
     if (this.#atExit[part] === commands) return
     this.#atExit[part] = commands
     this.remote.atExit(this.cleanup)

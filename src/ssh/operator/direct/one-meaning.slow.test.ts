@@ -13,9 +13,11 @@ import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { casesOf, sampled } from '../../../core/lib/testing/sampling.ts'
 import { DeliveredRecords } from '../../../outputs/delivered.ts'
+import { sourceIdOf } from '../../../outputs/hazards/source-lineage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import { writeOutput } from '../../../outputs/output.ts'
 import type { Placing } from '../../../outputs/placing.ts'
+import { isRescuing } from '../../../outputs/rescue/rescue-terms.ts'
 import { SampleSource } from '../../../outputs/testing/sample-source.ts'
 import { NeedsAgent } from './needs-agent.ts'
 import { LocalHost, skipWithout, type Tools } from './testing/local-host.ts'
@@ -68,10 +70,7 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
         try {
           const { files } = await host.send('app', `${way}/parent/app`, { placing, exclude })
           counts.direct++
-          // A host without the program is warned where only an agent would be safe from other users.
-          const { warnings = [], ...others } = files!
-          const shared = warnings.filter((one) => !one.startsWith('Another user could have redirected'))
-          return { ...others, ...(shared.length > 0 && { warnings: shared }) }
+          return files
         } catch (error) {
           if (!(error instanceof NeedsAgent)) throw error
           assert.deepEqual(treeAt(host.at(way), hasTimes), before, `TEST_SEED=${seed}, step ${step}: changed before giving up`)
@@ -84,13 +83,18 @@ async function playSequence(t: TestContext, tools: Tools, seed: number, counts: 
       if (told === NO_AGENT) return
       const isTimed = hasTimes && typeof told !== 'string'
       results.push({
-        told: JSON.parse(JSON.stringify(told).replaceAll(new RegExp(`\\b${way}\\b`, 'g'), 'DEST')),
+        told: JSON.parse(JSON.stringify(told, withoutFolder).replaceAll(new RegExp(`\\b${way}\\b`, 'g'), 'DEST')),
         tree: treeAt(host.at(way), isTimed),
       })
     }
     for (const [row, result] of results.entries())
       assert.deepEqual(result, results[0], `TEST_SEED=${seed}, step ${step}, way ${ways[row]}, ${JSON.stringify({ placing, exclude })}`)
   }
+}
+
+/** The folder of a rescue has a random name. */
+function withoutFolder(key: string, value: unknown): unknown {
+  return key === 'folder' ? undefined : value
 }
 
 function placingOf(random: Random, hasTimes: boolean, isFile: boolean): Placing {
@@ -107,7 +111,14 @@ async function writeAsAgent(host: LocalHost, dest: string, placing: Placing, rul
   const source = join(host.sources, 'app')
   const { mode, mtimeMs } = fs.statSync(source)
   const attributes = { mode: mode & 0o777, modifiedAtMs: mtimeMs }
-  const options = { overwrite: true, roots: ['/'], attributes, placing: { ...placing, ...(rules.length > 0 && { spare: rules }) } }
+  const ordered = { ...placing, sourceId: sourceIdOf(source), ...(rules.length > 0 && { spare: rules }) }
+  const options = {
+    overwrite: true,
+    roots: ['/'],
+    ...(isRescuing(placing) && { rescueRoots: [host.at('rescued')] }),
+    attributes,
+    placing: ordered,
+  }
   const nothing = async (): Promise<void> => undefined
   const agent = {
     begin: nothing,

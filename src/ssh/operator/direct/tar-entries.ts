@@ -9,10 +9,10 @@ export const END_OF_TAR: Buffer = Buffer.alloc(2 * BLOCK_BYTES)
 const NAME_BYTES = 100
 const MAX_SECONDS = 8 ** 11 - 1
 
-/** The pieces of one file's entry. A time with a fraction of a second goes into a header of pax. */
+/** The pieces of one file's entry. A time with a fraction of a second goes into a header of pax. One before 1970 is set later, by touch. */
 export function tarEntry(path: string, body: readonly Uint8Array[], modifiedAtUs: number = 0): Uint8Array[] {
   const name = pathToBytes(path)
-  const seconds = Math.floor(modifiedAtUs / 1e6)
+  const seconds = Math.max(0, Math.floor(modifiedAtUs / 1e6))
   const time = ` mtime=${seconds}.${String(modifiedAtUs % 1e6).padStart(6, '0')}\n`
   return [
     ...(modifiedAtUs % 1e6 === 0 ? [] : entryOf('x', Buffer.from('time'), [Buffer.from(`${time.length + 2}${time}`)], 0)),

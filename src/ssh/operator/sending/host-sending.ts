@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { basename } from 'node:path'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../agent/base/errors.ts'
 import { awakeClock } from '../../../agent/base/time/clock.ts'
-import type { DeliveryEvent } from '../../../agent/deliveries/orders/delivery-info.ts'
+import type { DeliveryEvent, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { checkMaxDelete, checkPlacing } from '../../../agent/deliveries/orders/sending/placing-checks.ts'
 import { sharingWriter } from '../../../outputs/locks/lock-holders.ts'
@@ -19,10 +19,10 @@ import type { Lessons } from '../direct/host-record.ts'
 import { NeedsAgent } from '../direct/needs-agent.ts'
 import type { Logins } from '../logins.ts'
 import type { HostSettings } from '../open-hosts.ts'
-import type { ProgramLack } from '../program/program-supply.ts'
 import { writerName } from '../writer-name.ts'
 import { Fitness } from './host-fitness.ts'
 import { LoneStart } from './lone-start.ts'
+import { isInPlace, mayBeOverwritten, overlapError } from './overlap.ts'
 import { Permits } from './permits.ts'
 import { RelayRounds } from './relay-rounds.ts'
 import { SendReport } from './send-report.ts'
@@ -34,6 +34,7 @@ export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook' 
   /** If set, each host that can run the program takes the relayed way for this reason. */
   readonly prefersAgent?: string | undefined
   readonly isTree: boolean
+  readonly isVerbose?: boolean
   /** The time that is left of `--timeout`; 0 for no limit. */
   readonly leftMs: () => number
   readonly logins: Logins
@@ -67,7 +68,7 @@ const CAN_RELAY = process.platform !== 'win32'
 class RelayIsBetter extends NeedsAgent {}
 
 /**
- * Returns the last event. After a dry run the logins stay open in `settings.logins`.
+ * Returns the last event. The logins stay open in `settings.logins`.
  * Errors: usage, those of the source, those of a temporary cluster.
  */
 export async function sendToHosts(order: Order, settings: SendingSettings): Promise<ReturnType<SendReport['end']>> {
@@ -91,11 +92,14 @@ class HostSending {
   #direct: Promise<{ order: SharedOrder; permits: Permits } | NeedsAgent> | undefined
   /** The hosts that took the relayed way by choice. If they cannot run the program after all, they are sent the files directly. */
   readonly #mayReturn = new Set<string>()
+  readonly #relayed = new Set<string>()
   readonly #returned = new Set<string>()
   readonly #loneStart = new LoneStart(awakeClock)
   /** The hosts that wait for a lock, with its holder. */
   readonly #waits = new Map<string, string>()
   readonly #writerName = writerName()
+  /** The hosts of a round after which no other host has ended. That round has looked for an overlap itself. */
+  #lastRound: readonly SshTarget[] = []
   #hasExplained = false
   #hasToldOfStages = false
   /** Set if this machine is to keep the source for a difference. */
@@ -121,6 +125,7 @@ class HostSending {
     this.#report.begin(direct instanceof NeedsAgent ? undefined : direct.order.source)
     await Promise.all(targets.map((target) => this.#serve(target).catch(fatal)))
     await this.#report.begun(this.#signal)
+    await this.#findOverlap()
     if (this.#kept !== undefined && !(direct instanceof NeedsAgent) && !this.#signal.aborted) await keep(direct.order.source, this.#kept)
     this.#reading.abort()
     this.#failure.signal.throwIfAborted()
@@ -130,13 +135,15 @@ class HostSending {
   /** Opens the source for the direct way, once for all hosts. */
   #prepare(): Promise<{ order: SharedOrder; permits: Permits } | NeedsAgent> {
     const { id, source: path, dest = '', name = basename(path), createDirectories = false, force, dryRun, differences } = this.#order
-    const { isTree, hook, check, isCleaning, cacheFolder, leftMs } = this.#settings
+    const { isTree, hook, check, isCleaning, cacheFolder, leftMs, targets } = this.#settings
+    const needsRecord = hook !== undefined && targets.length > 1
     const open = async (): Promise<{ order: SharedOrder; permits: Permits }> => {
       const source = await DirectSource.open(this.#order, isTree, this.#reading.signal)
       this.#report.learn(source)
       const place = { hasTimeLimit: leftMs() > 0, dest, name, createDirectories, isForced: force === true, cacheFolder, differences }
-      const order = { ...place, id, source, isDryRun: dryRun === true, hook, check, isCleaning, pace: this.#pace, signal: this.#signal }
-      return { order, permits: new Permits(Math.min(MAX_AT_ONCE.hosts, Math.ceil(MAX_AT_ONCE.entries / source.entries.count))) }
+      const order = { ...place, id, source, isDryRun: dryRun === true, hook, check, pace: this.#pace, signal: this.#signal }
+      const permits = new Permits(Math.min(MAX_AT_ONCE.hosts, Math.ceil(MAX_AT_ONCE.entries / source.entries.count)))
+      return { order: { ...order, isCleaning, needsRecord }, permits }
     }
     return (this.#direct ??= open().catch((error: unknown) => (error instanceof NeedsAgent ? error : Promise.reject(error as Error))))
   }
@@ -147,14 +154,51 @@ class HostSending {
     const isRelayed = shell !== undefined && (await this.#sendDirectly(shell, CAN_RELAY && way === 'auto'))
     this.#choice.forget(target.name)
     if (--this.#readers === 0) this.#stopReading()
-    if (isRelayed || (shell !== undefined && this.#order.dryRun === true)) logins.keep(shell)
-    if (!isRelayed) {
-      this.#rounds.pass()
-      return this.#order.dryRun === true ? undefined : shell?.close()
-    }
+    // A login of the direct way stays open for the look at the end.
+    if (shell !== undefined) logins.keep(shell)
+    if (!isRelayed) return this.#rounds.pass()
+    this.#relayed.add(target.name)
     await this.#rounds.join(target)
     const again = this.#returned.has(target.name) ? await this.#logIn(target) : undefined
-    if (again !== undefined) await this.#sendDirectly(again, false, false).finally(() => again.close())
+    if (again !== undefined) await this.#sendDirectly(again, false, false).finally(() => logins.keep(again))
+  }
+
+  /** Fails the hosts that another deploy has overwritten since they were done (overlap.ts). */
+  async #findOverlap(): Promise<void> {
+    const { targets, logins, cacheFolder, hook, isCleaning } = this.#settings
+    const receipts = new Map(this.#report.delivered.map((receipt) => [receipt.member, receipt]))
+    if (targets.length === 1 || receipts.size < targets.length || this.#signal.aborted) return
+    const look = async (target: SshTarget, receipt: Receipt): Promise<void> => {
+      // A host that cannot be reached again has got its files, and tells nothing else.
+      const shell = await logins.open(target, this.#signal).catch(() => undefined)
+      if (shell === undefined) return
+      logins.keep(shell)
+      const run = async (script: string): Promise<string> => (await shell.run(script)).output
+      const isCleaned = isCleaning && this.#relayed.has(target.name) && !this.#returned.has(target.name)
+      if (
+        (await mayBeOverwritten(receipt, { cacheFolder, hasHook: hook !== undefined, isCleaned }, run)) &&
+        !(await this.#hasSource(shell))
+      )
+        this.#report.revoke(target.name, overlapError(receipt))
+    }
+    await Promise.all(targets.filter((one) => !this.#lastRound.includes(one)).map((one) => look(one, receipts.get(one.name)!)))
+  }
+
+  /** False also if a dry run cannot tell. */
+  async #hasSource(shell: RemoteShell): Promise<boolean> {
+    const direct = await this.#prepare().catch(() => undefined)
+    if (direct === undefined || direct instanceof NeedsAgent) return false
+    const release = await direct.permits.take()
+    const watch = { ...this.#watchOf(shell.target.name, undefined, release), avoidsRace: () => Promise.resolve(true) }
+    const dry = new DirectDelivery(shell, { ...direct.order, isDryRun: true, writer: this.#writer() }, watch)
+    return dry
+      .run()
+      .finally(release)
+      .then(isInPlace, () => false)
+  }
+
+  #writer(): DirectOrder['writer'] {
+    return { id: randomBytes(8).toString('hex'), name: this.#writerName }
   }
 
   /** If only the relayed way is left, a large source is not read to its end. A host that returns has it read anew. */
@@ -188,11 +232,11 @@ class HostSending {
       const { prefersAgent } = this.#settings
       if (prefersAgent !== undefined && mayChoose && typeof (await fitness.program()) === 'string') throw new RelayIsBetter(prefersAgent)
       const release = await direct.permits.take()
-      const writer = { id: randomBytes(8).toString('hex'), name: this.#writerName }
-      const avoidsRace = (reason: string): Promise<void> => (mayRelay ? this.#avoidRace(fitness, reason) : Promise.resolve())
+      const avoidsRace = (reason: string): Promise<boolean> => (mayRelay ? this.#avoidRace(fitness, reason) : Promise.resolve(false))
       const watch = { ...this.#watchOf(name, mayChoose ? fitness : undefined, release), avoidsRace }
-      const delivery = new DirectDelivery(shell, { ...direct.order, writer }, watch)
+      const delivery = new DirectDelivery(shell, { ...direct.order, writer: this.#writer() }, watch)
       this.#report.endHost(name, await delivery.run().finally(release), 'direct', since)
+      this.#lastRound = []
     } catch (error) {
       if (error instanceof RelayIsBetter) {
         this.#mayReturn.add(name)
@@ -271,16 +315,18 @@ class HostSending {
   }
 
   /** Neither the rates nor `--ssh-way` have a say here. */
-  async #avoidRace(fitness: Fitness, reason: string): Promise<void> {
+  async #avoidRace(fitness: Fitness, reason: string): Promise<boolean> {
     const program = CAN_RELAY ? await fitness.program() : undefined
-    if (typeof program !== 'string') return
-    this.#explain(fitness.shell.target.name, reason, program)
+    if (typeof program !== 'string') return false
+    // A dry run writes nothing, so nobody can redirect it.
+    if (this.#order.dryRun === true) return true
+    this.#explain(fitness.shell.target.name, reason)
     throw new RelayIsBetter(reason)
   }
 
-  /** Names the first host whose relayed way costs the program, or overrules `--ssh-way`. Others are likely to have the same reason. */
-  #explain(host: string, reason: string, program: ProgramLack | PolycastError): void {
-    if (this.#hasExplained || (program === 'nothing' && this.#settings.way !== 'direct')) return
+  /** Names the first host that has to take the relayed way. Others are likely to have the same reason. */
+  #explain(host: string, reason: string): void {
+    if (this.#hasExplained || this.#settings.isVerbose !== true) return
     this.#settings.note(`${host} takes the relayed way, because ${reason}.`)
     this.#hasExplained = true
   }
@@ -299,7 +345,7 @@ class HostSending {
       return asPolycastError(otherwise ?? fail('windows-unsupported', { what: `the relayed way, which ${host} needs because ${reason}` }))
     const program = mayRelay ? await fitness.program() : fail('host-unfit', { host, reason: 'it has not started there' })
     if (typeof program === 'string' || (mayRelay && fitness.shell.ended.aborted && otherwise !== undefined)) {
-      this.#explain(host, reason, program)
+      this.#explain(host, reason)
       return undefined
     }
     if (otherwise !== undefined || program.code !== 'host-unfit') return asPolycastError(otherwise ?? program)
@@ -318,6 +364,7 @@ class HostSending {
         const isUnfit = receipt?.error?.code === 'host-unfit' && receipt.error.params['variant'] !== 'hung'
         if (isUnfit && this.#mayReturn.has(receipt.member)) this.#returned.add(receipt.member)
       }
+      if (event.event === 'done') this.#lastRound = targets
       this.#report.hear(event, (host) => !this.#returned.has(host))
     })
   }

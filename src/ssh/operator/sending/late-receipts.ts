@@ -21,16 +21,21 @@ export interface RelayedDelivery {
   readonly isLost: (host: string) => boolean
 }
 
+/** May change the last event before it is shown. */
+type Revise = (last: LastEvent) => LastEvent | Promise<LastEvent>
+
 /** A host sends its receipt as soon as its hook has ended. */
 const LOOKS = { count: 100, pauseMs: 50 }
 
 export class LateReceipts {
   readonly #delivery: RelayedDelivery
   readonly #show: (event: DeliveryEvent) => void
+  readonly #revise: Revise
   readonly #shown = new Set<string>()
   #last: LastEvent | undefined
 
-  constructor(delivery: RelayedDelivery, show: (event: DeliveryEvent) => void) {
+  constructor(delivery: RelayedDelivery, show: (event: DeliveryEvent) => void, revise: Revise = (last) => last) {
+    this.#revise = revise
     this.#delivery = delivery
     this.#show = show
   }
@@ -61,7 +66,7 @@ export class LateReceipts {
       ended = { ...(await info()), endedAt: Date.now() }
     }
     if (ended.state === 'cancelled' && ended.members.every(({ receipt }) => receipt?.status === 'done')) ended = withoutCancel(ended)
-    const last = heard !== undefined && heard.delivery.endedAt === undefined ? heard : (lastEventOf(ended) as LastEvent)
+    const last = await this.#revise(heard !== undefined && heard.delivery.endedAt === undefined ? heard : (lastEventOf(ended) as LastEvent))
     for (const { name, receipt } of last.delivery.members)
       if (receipt !== undefined && !this.#shown.has(name)) this.#show({ event: 'receipt', id: ended.id, receipt })
     this.#show(last)

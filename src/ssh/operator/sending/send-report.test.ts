@@ -47,3 +47,12 @@ test('the start and a notice do not wait for the id of a large source', () => {
   report.notice('web1 waits for ann@laptop')
   assert.deepEqual(events.slice(1), [{ event: 'progress', id: 'send-1', sentBytes: 0, notice: 'web1 waits for ann@laptop', members: [] }])
 })
+
+test('a delivery fails if its hosts have got different versions of the source', () => {
+  const { report } = begin(false)
+  for (const host of ['web1', 'web2'])
+    report.endHost(host, { status: 'done', contentId: host, receivedBytes: 0, reusedBytes: 0 }, 'direct', 0)
+  const { event, delivery } = report.end(undefined)
+  assert.equal(event, 'error')
+  assert.match(delivery.members[0]!.receipt!.error!.message, /hosts have different versions/)
+})

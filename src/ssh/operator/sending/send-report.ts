@@ -3,7 +3,7 @@
  * own functions make its events.
  */
 import { basename } from 'node:path'
-import { fail, type ErrorBody, type PolycastError } from '../../../agent/base/errors.ts'
+import { fail, serialiseError, type ErrorBody, type PolycastError } from '../../../agent/base/errors.ts'
 import { unlessAborted } from '../../../agent/base/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { ShownOrder } from '../../../agent/deliveries/orders/ledger/ledger-records.ts'
@@ -17,10 +17,9 @@ import { overSsh, type LastEvent, type SshCommand, type SshWay } from './ssh-eve
 type SourceFacts = Pick<DeliveryInfo, 'totalBytes' | 'contentId' | 'warnings'>
 type News = Pick<Extract<DeliveryEvent, { event: 'progress' }>, 'notice' | 'yielding' | 'output'>
 
-const TWO_VERSIONS = 'The source has changed during the delivery, so the hosts have different versions of it. Send it again.'
-
 export class SendReport {
   readonly #order: ShownOrder
+  readonly #path: string
   readonly #command: SshCommand
   readonly #show: (event: DeliveryEvent) => void
   readonly #live = new Map<string, MemberProgress>()
@@ -55,6 +54,7 @@ export class SendReport {
       ...(priority && { priority }),
     }
     this.#command = { origin, timeoutMs, wayOf: (host) => this.#ways.get(host) }
+    this.#path = path
     this.#show = show
   }
 
@@ -133,12 +133,23 @@ export class SendReport {
     for (const { name, receipt } of event.delivery.members) if (receipt !== undefined && isTheirs(name)) this.#take(receipt, 'relay')
   }
 
+  /** The receipts of the hosts that have got the files so far. */
+  get delivered(): Receipt[] {
+    return Object.values(this.#order.members).flatMap((one) => (one?.status === 'done' && this.#order.placing?.dryRun !== true ? one : []))
+  }
+
+  /** A host that was done does not have the source after all. */
+  revoke(member: string, error: ErrorBody): void {
+    this.#take({ ...this.#order.members[member]!, status: 'failed', error }, undefined)
+  }
+
   /** Shows the last event, and returns it. `cancel` is set if the operator has interrupted the command. */
   end(cancel: ErrorBody | undefined): LastEvent {
     const order = this.#order
     this.#release()
-    if (new Set(Object.values(order.members).flatMap((one) => (one?.status === 'done' && one.contentId) || [])).size > 1)
-      this.learn({ warnings: [TWO_VERSIONS] })
+    const cause = ', so the hosts have different versions of it'
+    const changed = { ...serialiseError(fail('path-changed', { path: this.#path, cause })), advice: 'Send it again.' }
+    for (const { member, contentId = order.contentId } of this.delivered) if (contentId !== order.contentId) this.revoke(member, changed)
     const error = partialError(order) && (cancel ?? this.#error)
     order.ended = {
       at: Date.now(),

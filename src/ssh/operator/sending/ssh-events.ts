@@ -27,8 +27,8 @@ const STARTED_AT = Math.round(performance.timeOrigin)
 const FIELDS = {
   receipt: `member status error contentId path totalBytes receivedBytes wireBytes multicastBytes reusedBytes difference noDifference files
     preview previousPath hook rollbackHook beforeHook onceHook differingFiles switchedBy otherPlatform engine shadowedBy version durationMs at`,
-  files: 'written unchanged removed changedHere left opened found writtenBy warnings',
-  preview: 'written replaced adjusted removed unchanged lackingBytes left opened warning',
+  files: 'written unchanged removed changedHere rescued left opened found writtenBy warnings',
+  preview: 'written replaced adjusted removed unchanged lackingBytes rescued left opened warning',
 }
 
 /** An event as the command shows it. */

@@ -103,8 +103,9 @@ export const GOSSIP_ROUTES = [
       if (listed?.status === 'alive' && !listed.isSuspect && (await isRunning(parts, listed.name)))
         throw fail('member-alive', { name: listed.name })
       const { inventory } = parts.deliveries
-      if (listed === undefined && body.prune !== true && (await inventory.unlisted(false)).some(({ name }) => name === path.name))
-        return inventory.retire(path.name).then(() => DONE)
+      // If no seed answers, the name counts as unknown.
+      const unlisted = listed === undefined && body.prune !== true ? await inventory.unlisted().catch(() => []) : []
+      if (unlisted.some(({ name }) => name === path.name)) return inventory.retire(path.name).then(() => DONE)
       // With `prune`, the name is not looked up, so the others can be told to forget a member that this node has already forgotten.
       const name = body.prune === true ? path.name : memberOf(parts.gossip, path.name).name
       await parts.steer({ action: body.prune === true ? 'prune' : 'forget', name }, caller.signer)

@@ -62,7 +62,7 @@ export const IMAGE_ROUTES = [
       'Layers that other images have stay. A pinned image is not evicted, and is served however long its registry is down. Each member is asked once, so repeat the order for those that did not answer.',
     body: imageChangeOrder,
     responses: { 200: json('A receipt for each member, also if some have failed.', imageChange) },
-    errors: ['image-name-invalid', 'selector-invalid', 'selector-empty'],
+    errors: ['image-name-invalid', 'selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members'],
     async handle({ parts, body, caller }) {
       if (body.selector !== undefined) await parts.decided(body.selector)
       return ok(await (await parts.images()).changes.order(body, caller.signer))
@@ -92,6 +92,8 @@ export const IMAGE_ROUTES = [
       'registry-failed',
       'selector-invalid',
       'selector-empty',
+      'selector-unmatched',
+      'absent-members',
       'delivery-partial',
     ],
     async handle(request) {

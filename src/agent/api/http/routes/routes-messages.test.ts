@@ -59,6 +59,7 @@ test('a query asks the members of the selector and says of how many', async (t) 
         { name: 'n2', outcome: 'answered' },
         { name: 'n3', outcome: 'dead' },
       ],
+      failed: ['n1', 'n3'],
     },
   ])
   const { options, payload } = api.gossip.queries[0] ?? assert.fail()

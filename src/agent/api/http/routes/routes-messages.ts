@@ -4,6 +4,7 @@ import { noLiveMember, parseSelector, stoppedOf } from '../../../cluster/members
 import { fail, serialiseError } from '../../../base/errors.ts'
 import { systemClock } from '../../../base/time/clock.ts'
 import { askMembers } from '../../../cluster/gossip/events/ask-members.ts'
+import { failedOf } from '../../../cluster/gossip/events/failed-members.ts'
 import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
 import type { EventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
 import type { QueryOptions } from '../../../cluster/gossip/gossip.ts'
@@ -23,7 +24,8 @@ import type {
 import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
 import { bytesOf, shownBytes } from '../payload.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
-import type { RouteReply, RouteRequest } from '../route.ts'
+import type { ApiParts, RouteReply, RouteRequest } from '../route.ts'
+import { checkMeant, requiresAllOf, withForgotten } from './meant-members.ts'
 import { done } from '../schemas/schemas.ts'
 import {
   clusterEvent,
@@ -74,30 +76,12 @@ export const MESSAGE_ROUTES = [
     needsMembers: true,
     summary: 'Send an event to all members, or to some',
     description:
-      'Answers once it is on its way; with `report`, `to` or `requireAll` when all nodes have sent a receipt or are known not to. A payload that is too long for an event (64 KiB) goes through the swarm.',
+      'Answers once it is on its way; with `to` or `requireAll` when all nodes have sent a receipt or are known not to, and with `report` when their handlers have ended. `failed` names the members at which it has not succeeded. A payload that is too long for an event (64 KiB) goes through the swarm.',
     body: eventOrder,
     maxBodyBytes: MAX_EVENT_BODY_BYTES,
     responses: { 200: json('It is sent.', eventSent) },
-    errors: ['selector-invalid', 'selector-empty', 'overloaded', 'no-space', 'quota-exceeded'],
-    async handle({ parts, body }) {
-      const requiresAll = body.requireAll === true
-      const selector = parseSelector(body.to ?? 'all')
-      const isAimed = body.to !== undefined || requiresAll
-      if (isAimed || body.report === true) await parts.decided(selector.text)
-      const options = {
-        canCoalesce: body.coalesce === true,
-        wantsReport: body.report === true,
-        ...(isAimed && { to: selector }),
-        ...(requiresAll && { requiresAll }),
-        ...(body.timeoutMs === undefined ? {} : { reportMs: body.timeoutMs }),
-      }
-      const report = await parts.gossip.event(body.name, bytesOf(body), options)
-      const stopped = report === undefined ? stoppedOf(selector, parts.gossip.members()) : (report.stopped ?? [])
-      const sent: EventSent = { isSent: true, ...(stopped.length > 0 && { stopped }) }
-      if (report === undefined) return ok(sent)
-      const { time: _time, stopped: _stopped, ...told } = report
-      return ok({ ...sent, report: told } satisfies EventSent)
-    },
+    errors: ['selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members', 'overloaded', 'no-space', 'quota-exceeded'],
+    handle: async ({ parts, body }) => ok(await sendEvent(parts, body)),
   }),
   route({
     method: 'GET',
@@ -121,7 +105,7 @@ export const MESSAGE_ROUTES = [
     query: queryQuery,
     body: queryOrder,
     responses: { 200: lines('Acknowledgements and answers as they come; with reply=end all of them.', queryEvent, queryResult) },
-    errors: ['selector-invalid', 'selector-empty'],
+    errors: ['selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members'],
     handle: ask,
   }),
   route({
@@ -183,6 +167,40 @@ export const MESSAGE_ROUTES = [
     },
   }),
 ]
+
+async function sendEvent(parts: ApiParts, body: z.output<typeof eventOrder>): Promise<EventSent> {
+  const requiresAll = requiresAllOf(body)
+  const selector = parseSelector(body.to ?? 'all')
+  const isAimed = body.to !== undefined || requiresAll === true
+  // A plain event asks no seed.
+  const isChecked = isAimed || body.report === true || parts.deliveries.inventory.isHere
+  const forgotten = isChecked ? await checkMeant(parts, selector, body) : []
+  const report = await parts.gossip.event(body.name, bytesOf(body), {
+    canCoalesce: body.coalesce === true,
+    wantsReport: body.report === true,
+    ...(isAimed && { to: selector }),
+    ...(requiresAll !== undefined && { requiresAll }),
+    ...(body.timeoutMs === undefined ? {} : { reportMs: body.timeoutMs }),
+  })
+  const sent = (stopped: readonly string[], failed: string[]): EventSent => ({
+    isSent: true,
+    ...(stopped.length > 0 && { stopped }),
+    ...(failed.length > 0 && { failed }),
+  })
+  if (report === undefined) {
+    // Nobody confirms the event, but the members that are down are known to miss it.
+    const all = parts.gossip.members()
+    const down = all.flatMap(({ name, status, isStopped }) => (requiresAll !== false && (status === 'dead' || isStopped) ? name : []))
+    return sent(stoppedOf(selector, all), [...down, ...forgotten])
+  }
+  const members = withForgotten(report.members ?? [], forgotten)
+  const missing = [...report.missing, ...members.slice(report.members?.length).map(({ name }) => name)]
+  const of = report.of + missing.length - report.missing.length
+  return {
+    ...sent(report.stopped ?? [], failedOf(members, selector.terms.size > 0)),
+    report: { reached: report.reached, of, missing, members },
+  }
+}
 
 function readFilter(text: string): EventFilter {
   const filter = parseEventFilter(text)
@@ -254,14 +272,18 @@ async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder
   const { parts, body, closed } = request
   const selector = parseSelector(body.to ?? 'all')
   const wantsAck = body.ack !== false
-  const requiresAll = body.requireAll === true
-  if (requiresAll && !wantsAck) throw fail('usage', { reason: '--require-all cannot be combined with --no-ack.' })
-  await parts.decided(selector.text)
+  const requiresAll = requiresAllOf(body)
+  if (requiresAll === true && !wantsAck) throw fail('usage', { reason: '--require-all cannot be combined with --no-ack.' })
+  const forgotten = await checkMeant(parts, selector, body)
   const members = parts.gossip.members()
   const roll = new RollCall(selector, members, { requiresAll })
   if (roll.isEmpty) throw noLiveMember(selector, members)
   const { of } = roll
-  const called = (): Pick<QueryResult, 'members' | 'stopped'> => ({ ...(wantsAck && { members: roll.members }), ...roll.stopped })
+  const called = (): Pick<QueryResult, 'members' | 'stopped' | 'failed'> => {
+    const outcomes = wantsAck ? withForgotten(roll.members, forgotten) : []
+    const failed = failedOf(outcomes, true)
+    return { ...(wantsAck && { members: outcomes }), ...roll.stopped, ...(failed.length > 0 && { failed }) }
+  }
   const options: QueryOptions = {
     filters: queryFilters(selector),
     wantsAck,

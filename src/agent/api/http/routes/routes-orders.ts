@@ -1,4 +1,5 @@
 /** Routes of orders: deliveries to members, gets to this node. */
+import { idleFieldOf, type SourceSettings } from '../../../../core/lib/hazards/idle-fields.ts'
 import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
 import { onAbort } from '../../../base/waiting.ts'
@@ -28,6 +29,8 @@ import {
   sendOrder,
   undoOrder,
 } from '../schemas/schemas.ts'
+import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
+import { isMadeId } from '../../../deliveries/orders/ids.ts'
 import { destinationList } from '../../../deliveries/orders/destinations/destination-info.ts'
 
 const CANCELLED_HERE = 'it was cancelled through the API'
@@ -54,7 +57,7 @@ export const ORDER_ROUTES = [
     needsMembers: true,
     summary: 'Deliver a content to the members of a selector',
     description:
-      'Answers with a stream of events, one JSON object per line; see the query `reply` for other ways. The delivery continues when the connection is closed: only DELETE ends it. With reply=start the answer comes when a source of this machine was read to its end, and may be deleted. A client that leaves before it was told the id, and gave none of its own, cancels the delivery. The same `id` again joins the delivery; if that has ended, nothing is sent, and the earlier result comes with a warning. A source that takes long to open and then fails gives a failed delivery, not a plain error.',
+      'Answers with a stream of events, one JSON object per line; see the query `reply` for other ways. The delivery continues when the connection is closed: only DELETE ends it. With reply=start the answer comes when a source of this machine was read to its end, and may be deleted. A client that leaves before it was told the id, and gave none of its own, cancels the delivery. The same `id` again joins the delivery; if that has ended, nothing is sent, and the earlier result comes with a warning. It is refused if the source has another content by then, or if that result is no longer true. A source that takes long to open and then fails gives a failed delivery, not a plain error.',
     query: replyQuery,
     headers: AGE_HEADER,
     body: sendOrder,
@@ -65,6 +68,8 @@ export const ORDER_ROUTES = [
     errors: [
       'selector-invalid',
       'selector-empty',
+      'selector-unmatched',
+      'absent-members',
       'path-not-found',
       'path-not-readable',
       'source-not-found',
@@ -84,10 +89,17 @@ export const ORDER_ROUTES = [
       'rules-unusable',
       'link-not-copied',
       'source-empty',
+      'source-open',
+      'source-incomplete',
+      'image-unreachable',
+      'image-unfit',
       'image-archive-invalid',
       'image-name-invalid',
     ],
     async handle(request) {
+      refuseIdleFields(request.body)
+      // A name stays the same source when it moves to another content.
+      if (request.body.source.startsWith(NAME_SOURCE)) request.body.typedSource = request.body.source
       request.body.source = await allowedSource(request)
       if (!mayReadPaths(request.caller) && parseSendSource(request.body.source).kind === 'path')
         throw fail('request-refused', {
@@ -95,20 +107,22 @@ export const ORDER_ROUTES = [
         })
       const { deliveries } = request.parts
       await request.parts.decided(request.body.selector)
-      const same = await deliveries.orders.findSame(request.body)
-      if (same !== undefined) return replyWith(request, joined(deliveries.cluster.watch(same)), () => undefined)
-      const isRepeated = deliveries.find(request.body.id ?? '') !== undefined
-      const isDetached = request.query.reply === 'start'
       const order = withOwnSourceKey(withoutOwnKeys(request.body, request.caller), request.caller)
+      const check = (earlier: DeliveryInfo): Promise<void> =>
+        deliveries.orders.checkRepeated(order, earlier, request.caller.signer, request.closed)
+      const same = await deliveries.orders.findSame(request.body)
+      if (same !== undefined) return replyWith(request, await joined(request, deliveries.cluster.watch(same), check), () => undefined)
+      const isRepeated = deliveries.orders.has(request.body.id ?? '')
+      const isDetached = request.query.reply === 'start'
       const delivery = await deliveries.send(order, isDetached, ageOf(request.raw), request.caller.signer).catch((error: unknown) => {
         // Another node has recorded the same order while the source was being opened here.
         if (isPolycastError(error, 'delivery-moved')) return deliveries.cluster.show(String(error.params['id']))
         throw error
       })
-      if ('state' in delivery) return replyWith(request, joined(deliveries.cluster.watch(delivery)), () => undefined)
+      if ('state' in delivery) return replyWith(request, await joined(request, deliveries.cluster.watch(delivery), check), () => undefined)
       if (isDetached) await untilRead(request, delivery)
       else if (request.closed.aborted && request.body.id === undefined) delivery.cancel(LEFT)
-      return replyWith(request, isRepeated ? joined(delivery) : delivery, () => undefined)
+      return replyWith(request, isRepeated ? await joined(request, delivery, check) : delivery, () => undefined)
     },
   }),
   route({
@@ -227,6 +241,7 @@ export const ORDER_ROUTES = [
       'dest-outside-root',
       'selector-invalid',
       'selector-empty',
+      'absent-members',
       'delivery-partial',
       'order-refused',
       'usage',
@@ -288,6 +303,7 @@ export const ORDER_ROUTES = [
       'source-failed',
       'source-changed',
       'source-short',
+      'source-incomplete',
       'source-unsupported',
       'object-not-found',
       'object-refused',
@@ -307,6 +323,7 @@ export const ORDER_ROUTES = [
       'dest-exists-as-directory',
     ],
     async handle(request) {
+      refuseIdleFields(request.body)
       const earlier = (): string | undefined => request.parts.deliveries.findGet(request.body.id ?? '')?.info().source
       request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
       const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start')
@@ -364,17 +381,19 @@ async function allowedSource(request: RouteRequest<ReplyQuery, SendOrder>): Prom
   const source = await new Names(parts.catalog).resolve(body.source, () => earlierSource(request))
   if (!isContentId(source)) return source
   return ownContent(request, source).catch(async (error: unknown) => {
-    // An order that repeats an earlier one only follows the existing delivery, so it is allowed. This holds even at another node, or after
-    // the source's name has moved to another content.
+    // An order that repeats an earlier one only follows the existing delivery, so it is allowed. This holds even at another node.
     if ((await parts.deliveries.orders.findSame({ ...body, source })) !== undefined) return source
     if (parts.deliveries.find(body.id ?? '') !== undefined) return source
     throw error
   })
 }
 
-/** The source of the delivery that has this order's id, at whichever node it was ordered. */
+/**
+ * The source of the delivery that has this order's id, at whichever node it was ordered. A command repeats its own id after a restart of
+ * the agent. Under an id that the user chose, a name that has moved is another build.
+ */
 async function earlierSource({ parts: { deliveries }, body: { id } }: RouteRequest<ReplyQuery, SendOrder>): Promise<string | undefined> {
-  if (id === undefined) return undefined
+  if (id === undefined || !isMadeId(id)) return undefined
   // If no replica answers, the order counts as new, as in `findSame`.
   return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
 }
@@ -429,4 +448,9 @@ function getOf({ parts, path }: RouteRequest<unknown, unknown, 'id'>): Get {
   const get = parts.deliveries.findGet(id)
   if (get === undefined) throw fail('delivery-not-found', { id })
   return get
+}
+
+function refuseIdleFields(order: SourceSettings): void {
+  const reason = idleFieldOf(order)
+  if (reason !== undefined) throw fail('usage', { reason })
 }

@@ -2,7 +2,7 @@
 import type { ServerResponse } from 'node:http'
 import { TLSSocket } from 'node:tls'
 import { z } from 'zod'
-import { afterGap, END_PACKET, END_PACKET_HEADER } from '../../../../core/live/ts-packets.ts'
+import { afterGap, END_PACKET, END_PACKET_HEADER, GAP_PACKET } from '../../../../core/live/ts-packets.ts'
 import { formatAddress } from '../../../base/addresses.ts'
 import { fail, type PolycastError } from '../../../base/errors.ts'
 import type { Screen } from '../../../live/streams/viewer.ts'
@@ -62,7 +62,9 @@ export const STREAM_ROUTES = [
       from: optional(z.string().describe('for NAME.ts: begin this long ago, such as 2m, or at a time as in RFC 3339')),
       gaps: optional(z.string().describe('with from: true passes over parts that are gone, or whose node is down')),
     }),
-    headers: { [END_PACKET_HEADER]: "true: NAME.ts gets a last null packet at the stream's end, which an answer that is cut off lacks" },
+    headers: {
+      [END_PACKET_HEADER]: "true: null packets in NAME.ts mark missed parts and the stream's end, which an answer that is cut off lacks",
+    },
     responses: { 200: { description: 'The stream, or a list.', contentType: TRANSPORT_STREAM } },
     errors: ['stream-invalid', 'stream-not-found', 'stream-not-ready', 'recording-incomplete', 'member-unreachable', 'not-open'],
     handle: (request) => play(request).then(() => undefined),
@@ -165,6 +167,7 @@ async function play({
 /** The answer begins with the first piece. Until then an error can still be the answer. */
 function screenOf(response: ServerResponse, begun: () => void, refuse: (error?: PolycastError) => void): Screen {
   const hasEndPacket = response.req.headers[END_PACKET_HEADER] === 'true'
+  let isGapMarked = false
   return {
     get isFull() {
       return response.writableNeedDrain
@@ -177,6 +180,11 @@ function screenOf(response: ServerResponse, begun: () => void, refuse: (error?: 
       }
       if (entry !== undefined && tables.length > 0) response.write(tables)
       response.write(entry === 'gap' ? afterGap(packets) : packets)
+      isGapMarked = false
+    },
+    missed() {
+      if (hasEndPacket && !isGapMarked) response.write(GAP_PACKET)
+      isGapMarked = true
     },
     end(error) {
       if (!response.headersSent) return response.destroyed ? begun() : refuse(error)

@@ -35,7 +35,7 @@ export const UPLOAD_ROUTES = [
     body: uploadRequest,
     responses: { 200: json('The upload, which waits for its manifest.', uploadInfo) },
     errors: ['upload-too-large', 'too-many-files', 'selector-invalid', 'selector-empty', 'order-refused', 'dest-outside-root', 'usage'],
-    handle: async ({ parts, body, caller }) => ok((await parts.uploads()).begin(body, caller.signer)),
+    handle: async ({ parts, body, caller }) => ok(await (await parts.uploads()).begin(body, caller.signer)),
   }),
   route({
     method: 'PUT',

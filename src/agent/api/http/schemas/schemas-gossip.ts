@@ -9,6 +9,7 @@ import type { Inferred } from '../../../base/inferred.ts'
 import { maybe, milliseconds, optional, text, time } from '../../../base/api-fields.ts'
 import { gossipMember, isStopped, outbound, keyReport, memberOutcome, protocol } from '../../../cluster/gossip/gossip-schemas.ts'
 import { inventoryMachine } from '../../../cluster/inventory/inventory.ts'
+import { allow } from '../../../deliveries/orders/order-requests.ts'
 import { errorBody } from '../../../cluster/calls/call-fields.ts'
 
 /** Longer than anything that gossip takes, so that gossip refuses an overlong text with its own message. */
@@ -130,9 +131,16 @@ const shown = {
 register('MemberOutcome', 'The outcome of a query or an event at one member.', memberOutcome)
 
 const requireAll = optional(
-  z.boolean().describe('members that are stopped, dead or unknown are waited for, 30 s by default, and count as missing if they stay away'),
+  z
+    .boolean()
+    .describe('true: members that are stopped, dead or unknown are waited for, 30 s by default; false: stopped members are left out'),
 )
 const stopped = optional(z.array(text).readonly().describe('the members that it was for, and that are stopped'))
+const failed = optional(
+  z
+    .array(text)
+    .describe('the members that it was for, and that have not got it or whose handlers have not succeeded; absent if all is well'),
+)
 
 export const eventOrder = request('EventOrder', 'An event to send to all members, or to some.', {
   name,
@@ -145,14 +153,16 @@ export const eventOrder = request('EventOrder', 'An event to send to all members
       .max(MAX_SELECTOR_CHARACTERS)
       .describe('only these members are told: tags and names, role=web,zone=eu; there is always a report then'),
   ),
-  timeoutMs: optional(z.int().min(1).max(86_400_000).describe('how long a report waits for handlers; 5 s by default')),
+  timeoutMs: optional(z.int().min(1).max(86_400_000).describe('how long a report waits for handlers; 10 minutes by default')),
   requireAll,
+  allow: optional(allow),
 })
 
 export type EventSent = Inferred<typeof eventSent>
 export const eventSent = answer('EventSent', 'The event is on its way; a report lists the members that have got it.', {
   isSent: z.literal(true),
   stopped,
+  failed,
   /** With `report` or `to`: which members got the event, and its outcome at each member that it was for. */
   report: optional(
     z.object({
@@ -204,6 +214,7 @@ export const queryOrder = request('QueryOrder', 'A question to the members of a 
   relayFactor: optional(z.int().min(0).max(255).describe('answers come by way of this many other members as well')),
   timeoutMs: optional(z.int().min(1).max(86_400_000).describe('the default depends on the size of the cluster')),
   requireAll,
+  allow: optional(allow),
 })
 
 export type QueryAnswer = Inferred<typeof queryAnswer>
@@ -216,6 +227,7 @@ const queryCounts = {
   of: z.int().describe('live members that it was for'),
   members: optional(z.array(memberOutcome).describe('with acknowledgements: all members that it was for, including those that are down')),
   stopped,
+  failed,
 }
 
 export type QueryResult = Inferred<typeof queryResult>

@@ -11,15 +11,15 @@ import { askMembers } from './ask-members.ts'
 import { queryFilters } from './query-filter.ts'
 import { RollCall } from './roll-call.ts'
 
-/** A `stopping` member is still listed as alive, and its handlers have ended. */
-type State = 'alive' | 'stopping' | 'stopped' | 'retired' | 'dead'
+/** A `stopping` member is listed as alive, and its handlers have ended. A `busy` one only acknowledges, and a `deaf` one hears nothing. */
+type State = 'alive' | 'busy' | 'deaf' | 'stopping' | 'stopped' | 'retired' | 'dead'
 
-function ask(states: Record<string, State>, to: string, requiresAll: boolean, payload = new Uint8Array()) {
+function ask(states: Record<string, State>, to: string, requiresAll: boolean | undefined, payload = new Uint8Array(), handlersMs = 0) {
   const clock = new ManualClock()
   const handled: string[] = []
   const members = (): Member[] =>
     Object.entries(states).map(([name, state]) => {
-      const status = state === 'stopping' ? 'alive' : state === 'stopped' || state === 'retired' ? 'left' : state
+      const status = ['stopping', 'busy', 'deaf'].includes(state) ? 'alive' : state === 'stopped' || state === 'retired' ? 'left' : state
       return { name, status, tags: {}, ...(state === 'stopped' && { isStopped: true }) } as Member
     })
   let queries = 0
@@ -30,10 +30,11 @@ function ask(states: Record<string, State>, to: string, requiresAll: boolean, pa
       for (const { name: from, status } of members()) {
         if (status !== 'alive' || reached.has(from) || filters.some((filter) => filter.type === 'nodes' && !filter.nodes.includes(from)))
           continue
+        if (states[from] === 'deaf') continue
         reached.add(from)
         if (states[from] === 'alive') handled.push(from)
         onReply({ type: 'ack', from })
-        onReply({ type: 'outcome', from, outcome: { result: states[from] === 'alive' ? 'done' : 'stopped' } })
+        if (states[from] !== 'busy') onReply({ type: 'outcome', from, outcome: { result: states[from] === 'alive' ? 'done' : 'stopped' } })
       }
     }
     spread()
@@ -44,7 +45,7 @@ function ask(states: Record<string, State>, to: string, requiresAll: boolean, pa
   }
   const selector = parseSelector(to)
   const roll = new RollCall(selector, members(), { requiresAll })
-  const question = { name: 'q', payload, options: { filters: queryFilters(selector), timeoutMs: 10_000 } }
+  const question = { name: 'q', payload, options: { filters: queryFilters(selector), timeoutMs: 10_000 }, handlersMs }
   const gossip = { self: members()[0]!, members, query }
   const ended = askMembers({ gossip, clock }, question, roll, () => undefined, new AbortController().signal).then(() => ({
     outcomes: roll.members.map(({ name, outcome }) => `${name} ${outcome}`).join(', '),
@@ -54,7 +55,25 @@ function ask(states: Record<string, State>, to: string, requiresAll: boolean, pa
   return { clock, ended, queries: () => queries }
 }
 
-test('members that are stopped or stopping are named, and are neither counted nor waited for', async () => {
+test('members that are stopped or stopping count, and are not waited for', async () => {
+  const { ended } = ask({ a: 'alive', b: 'stopped', c: 'stopping', d: 'retired' }, 'all', undefined)
+  assert.deepEqual(await ended, { outcomes: 'a done, b stopped, c stopped', stopped: ['b', 'c'], handled: ['a'] })
+})
+
+for (const requiresAll of [undefined, true])
+  test(`the time for handlers goes only to members that have acknowledged and are up, requiresAll ${requiresAll}`, async () => {
+    const states: Record<string, State> = { a: 'alive', b: 'busy', c: 'deaf', d: 'stopped' }
+    const { clock, ended } = ask(states, 'all', requiresAll, undefined, 600_000)
+    let outcomes: string | undefined
+    void ended.then((result) => (outcomes = result.outcomes))
+    for (let round = 0; round < 40; round++) await pass(clock, 500)
+    assert.equal(outcomes, undefined)
+    states['b'] = 'dead'
+    await pass(clock, 1000)
+    assert.equal(outcomes, 'a done, b failed, c no-answer, d stopped')
+  })
+
+test('where not all are required, stopped members are named, and are neither counted nor waited for', async () => {
   const { ended } = ask({ a: 'alive', b: 'stopped', c: 'stopping', d: 'retired' }, 'all', false)
   assert.deepEqual(await ended, { outcomes: 'a done', stopped: ['b', 'c'], handled: ['a'] })
 })

@@ -15,11 +15,13 @@ export interface Question {
   readonly name: string
   readonly payload: Uint8Array
   readonly options: QueryOptions
+  /** Members that have acknowledged within the timeout of the options get this much more time to report. */
+  readonly handlersMs?: number | undefined
 }
 
 /** The default timeout if all members are required. A delivery waits as long for a member that is away. */
 export const REQUIRED_MS = 30_000
-/** The interval at which to check for members that have come back. */
+/** The interval at which to check for members that have come back or gone down. */
 const RETURN_MS = 500
 /**
  * A member that was asked as it went down may still get that query when it is back. It has this long to acknowledge, and is then sent
@@ -32,7 +34,7 @@ const MAX_OPEN = 256
 /** Resolves at the timeout, when `signal` aborts, or when the roll is complete. Errors: bad-request, as `query`. */
 export async function askMembers(
   { gossip, clock }: { readonly gossip: Pick<Gossip, 'self' | 'members' | 'query'>; readonly clock: Clock },
-  { name, payload, options }: Question,
+  { name, payload, options, handlersMs = 0 }: Question,
   roll: RollCall,
   onReply: (reply: QueryReply) => void,
   signal: AbortSignal,
@@ -49,13 +51,31 @@ export async function askMembers(
   /** With `isQueued` the query ends once its own members have reported, to make room for the next one. */
   const askPart = async (part: QueryOptions, isQueued: boolean): Promise<void> => {
     const reported = new AbortController()
+    const nodes = namesIn(part.filters ?? [])
+    const check = (): void => {
+      if (roll.isComplete) complete.abort()
+      else if (isQueued && !nodes.some((node) => roll.isAwaited(node))) reported.abort()
+    }
     const hear = (reply: QueryReply): void => {
       roll.note(reply)
       onReply(reply)
-      if (roll.isComplete) complete.abort()
-      else if (isQueued && !namesIn(part.filters ?? []).some((node) => roll.isAwaited(node))) reported.abort()
+      check()
     }
-    const { acks, responses } = await gossip.query(name, payload, part, hear, AbortSignal.any([over, reported.signal]))
+    const { timeoutMs = 0 } = part
+    let cancel = (): void => undefined
+    // The query stays open for the handlers, so it must not wait for members that have never got it or have gone down.
+    const review = (): void => {
+      const members = gossip.members()
+      roll.giveUp(nodes.length > 0 ? nodes : roll.awaited, members)
+      roll.takeReturned(members)
+      cancel = clock.schedule(RETURN_MS, review)
+      check()
+    }
+    if (handlersMs > 0) cancel = clock.schedule(timeoutMs, review)
+    const timed = handlersMs > 0 ? { ...part, timeoutMs: timeoutMs + handlersMs } : part
+    const { acks, responses } = await gossip
+      .query(name, payload, timed, hear, AbortSignal.any([over, reported.signal]))
+      .finally(() => cancel())
     counts.acks += acks
     counts.responses += responses
   }
@@ -89,7 +109,7 @@ export async function askMembers(
   }
   // A node that starts also receives the queries of the last few seconds. Absent members get a query of their own when they return, so the
   // first query must not match them.
-  const awaited = roll.members.map((member) => member.name).filter((node) => roll.isAwaited(node))
+  const { awaited } = roll
   const present = awaited.filter((node) => roll.isSilent(node))
   begin(present, timeoutMs, present.length < awaited.length)
   /** For each member that has come back, the value of `leftMs` at which to ask it. */
@@ -102,8 +122,11 @@ export async function askMembers(
       nodes.filter((node) => roll.isSilent(node)),
       leftMs,
     )
+    if (roll.isComplete) complete.abort()
     await pause(clock, Math.min(RETURN_MS, leftMs), over)
   }
+  roll.giveUp(roll.awaited, gossip.members())
+  if (handlersMs > 0 && roll.isComplete) complete.abort()
   await Promise.all(rounds)
   return counts
 }

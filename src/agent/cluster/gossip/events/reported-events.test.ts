@@ -23,6 +23,8 @@ class Bed {
   readonly #members: Member[]
   /** By node: the outcome of its handlers. Without one they keep running. */
   outcomes: Record<string, HandlerOutcome> = {}
+  /** The time that handlers take. */
+  handlerMs = 0
   /** Payloads cannot be fetched. */
   isLost = false
 
@@ -56,7 +58,9 @@ class Bed {
       deliver: (event: UserEventRecord) => {
         this.told.push(`${self} ${event.name} ${event.payload.length}`)
         const outcome = this.outcomes[self]
-        node.note(event, outcome === undefined ? new Promise(() => undefined) : Promise.resolve(outcome))
+        const end = (resolve: (outcome: HandlerOutcome) => void): unknown =>
+          outcome && (this.handlerMs === 0 ? resolve(outcome) : this.clock.schedule(this.handlerMs, () => resolve(outcome)))
+        node.note(event, new Promise(end))
       },
       carrier: () => ({ carrier, maxBytes: 100_000 }),
       log: () => undefined,
@@ -86,7 +90,12 @@ class Bed {
     await new Promise<void>((resolve) => {
       signal?.addEventListener('abort', () => resolve())
       if (signal?.aborted === true) resolve()
-      setImmediate(() => this.clock.advance(options.timeoutMs ?? 0))
+      // The handlers end before the rest of the time passes.
+      const firstMs = this.handlerMs < (options.timeoutMs ?? 0) ? this.handlerMs : 0
+      setImmediate(() => {
+        this.clock.advance(firstMs)
+        setImmediate(() => this.clock.advance((options.timeoutMs ?? 0) - firstMs))
+      })
       this.clock.schedule(options.timeoutMs ?? 0, resolve)
     })
     return { acks: 0, responses: 0 }
@@ -116,6 +125,17 @@ test('a targeted event reaches only its targets, and unreachable ones are named'
   await assert.rejects(send('role=mail', true), (error) => isPolycastError(error, 'selector-empty'))
 })
 
+test('a report waits for a slow handler, unless the sender gives a shorter timeout', async () => {
+  const outcomeOf = async (timing: { reportMs?: number }): Promise<unknown> => {
+    const bed = new Bed({ web1: 'new' })
+    bed.outcomes = { web1: { result: 'failed', exitCode: 1 } }
+    bed.handlerMs = 90_000
+    return (await bed.nodes.get('web1')!.send('restart', new Uint8Array(), parseSelector('all'), { wantsReport: true, ...timing })).members
+  }
+  assert.deepEqual(await outcomeOf({}), [{ name: 'web1', outcome: 'failed', exitCode: 1 }])
+  assert.deepEqual(await outcomeOf({ reportMs: 5000 }), [{ name: 'web1', outcome: 'running' }])
+})
+
 test('a long payload goes as a content, and many names in several queries', async () => {
   const names = Array.from({ length: 100 }, (_, index) => `a-rather-long-name-${index}`)
   const bed = new Bed(Object.fromEntries(names.map((name) => [name, 'new'])))
@@ -140,11 +160,11 @@ test('the report of an event for all gets what became of it at each', async () =
   const event = { name: 'deploy', payload: new Uint8Array(), time: 7, canCoalesce: false }
   for (const name of ['web1', 'web2'])
     bed.nodes.get(name)!.note(event, Promise.resolve({ result: name === 'web1' ? 'done' : 'no-handler' }))
-  const { members } = await bed.nodes.get('web1')!.complete('deploy', { reached: 2, of: 2, missing: [], time: 7 }, 1000)
+  const { members } = await bed.nodes.get('web1')!.complete('deploy', { reached: 2, of: 2, missing: [], time: 7 }, { reportMs: 1000 })
   assert.deepEqual(
     members?.map(({ name, outcome }) => `${name} ${outcome}`),
-    ['web1 done', 'web2 no-handler', 'web3 received', 'web5 dead'],
+    ['web1 done', 'web2 no-handler', 'web3 silent', 'web5 dead'],
   )
-  const partial = await bed.nodes.get('web1')!.complete('deploy', { reached: 1, of: 2, missing: ['web3'], time: 7 }, 1000)
+  const partial = await bed.nodes.get('web1')!.complete('deploy', { reached: 1, of: 2, missing: ['web3'], time: 7 }, { reportMs: 1000 })
   assert.equal(partial.members?.find(({ name }) => name === 'web3')?.outcome, 'no-answer')
 })

@@ -17,7 +17,7 @@ import { noLiveMember, parseSelector } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
-import { askMembers, REQUIRED_MS } from './ask-members.ts'
+import { askMembers, REQUIRED_MS, type Question } from './ask-members.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
 import type { EventOptions, EventReport, Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -35,10 +35,12 @@ export const AIMED_QUERY: string = `${OWN_PREFIX}event`
 /** The query for the outcome of an event that went to all. */
 export const OUTCOME_QUERY: string = `${OWN_PREFIX}outcome`
 
-/** The default time that members have to report an event's outcome. */
+/** The default time that members have to acknowledge an event. */
 const REPORT_MS = 5000
-/** The default time to report when members must fetch the event's payload first. */
+/** The default time when members must fetch the event's payload first. */
 const CARRIED_REPORT_MS = 30_000
+/** The further time that a report waits for handlers by default. It is the default of `handler-timeout`, which ends them. */
+const HANDLERS_MS = 600_000
 /** Payloads up to this size travel in the query, and larger ones as a content. */
 const MAX_INLINE_BYTES = 400
 
@@ -80,26 +82,32 @@ export class ReportedEvents {
   /** Sends an event only to the members of a selector. Errors: selector-empty, bad-request, and as `share`. */
   async send(name: string, payload: Uint8Array, to: Selector, options: EventOptions): Promise<EventReport> {
     const all = this.#options.gossip.members()
-    const roll = new RollCall(to, all, { canTake: ({ swarmPort }) => swarmPort > 0, requiresAll: options.requiresAll === true })
+    const roll = new RollCall(to, all, { canTake: ({ swarmPort }) => swarmPort > 0, requiresAll: options.requiresAll })
     if (roll.isEmpty) throw noLiveMember(to, all)
     const flags = { canCoalesce: options.canCoalesce || undefined, wantsReport: options.wantsReport || undefined }
     const event: AimedEvent = { name, ...(await this.#carried(payload)), ...flags }
-    const reportMs = options.reportMs ?? (roll.requiresAll ? REQUIRED_MS : event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS)
-    await this.#ask(AIMED_QUERY, event, queryFilters(to), roll, reportMs)
-    // A member that acknowledged the query without an outcome does not understand it, and has not delivered the event.
-    const members = roll.members.map((member) => (member.outcome === 'silent' ? { ...member, outcome: 'unable' as const } : member))
+    const reachMs = roll.requiresAll ? REQUIRED_MS : event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS
+    await this.#ask(AIMED_QUERY, event, queryFilters(to), roll, waitsOf(options, reachMs))
+    // An early version acknowledges the query without understanding it, and has not delivered the event.
+    const able = new Set(all.flatMap((member) => (member.protocol > 0 ? member.name : [])))
+    const members = roll.members.map((one) =>
+      one.outcome === 'silent' && !able.has(one.name) ? { ...one, outcome: 'unable' as const } : one,
+    )
     const missing = members.filter(({ outcome }) => NOT_HERE.has(outcome)).map((member) => member.name)
     return { reached: members.length - missing.length, of: members.length, missing, members, ...roll.stopped }
   }
 
   /** Adds each member's outcome to the report of an event that went to all. */
-  async complete(name: string, report: EventReport, reportMs: number = REPORT_MS): Promise<EventReport> {
+  async complete(name: string, report: EventReport, options: EventOptions): Promise<EventReport> {
     const { time, missing } = report
     if (time === undefined) return report
     const isMissing = new Set(missing)
     const members = this.#options.gossip.members().filter(({ swarmPort }) => swarmPort > 0)
-    const roll = new RollCall(parseSelector('all'), members, { canTake: (member) => !isMissing.has(member.name) })
-    await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, reportMs)
+    const roll = new RollCall(parseSelector('all'), members, {
+      canTake: (member) => !isMissing.has(member.name),
+      requiresAll: options.requiresAll,
+    })
+    await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, waitsOf(options, REPORT_MS))
     // The report from the trees counts only members that gossip, and no members at all if the sender is outbound. The remaining members are
     // counted by their replies.
     const { self } = this.#options.gossip
@@ -110,10 +118,12 @@ export class ReportedEvents {
       if (uncounted.has(member.name) && member.outcome === 'no-answer') isMissing.add(member.name)
       if (isMissing.has(member.name)) return { name: member.name, outcome: 'no-answer' }
       // The event's own report shows that it arrived. Only the outcome of the handlers is missing.
-      return member.outcome === 'silent' || member.outcome === 'no-answer' ? { name: member.name, outcome: 'received' } : member
+      return member.outcome === 'no-answer' ? { name: member.name, outcome: 'silent' } : member
     })
     const reached = report.reached + uncounted.size - (isMissing.size - missing.length)
-    return { ...report, ...roll.stopped, reached, of: report.of + uncounted.size, missing: [...isMissing], members: outcomes }
+    const down = outcomes.flatMap((member) => (member.outcome === 'dead' || member.outcome === 'stopped' ? member.name : []))
+    const of = report.of + uncounted.size + down.length
+    return { ...report, ...roll.stopped, reached, of, missing: [...isMissing, ...down], members: outcomes }
   }
 
   async #carried(payload: Uint8Array): Promise<Pick<AimedEvent, 'payload' | 'content'>> {
@@ -128,12 +138,12 @@ export class ReportedEvents {
   }
 
   /** Asks all members that the roll awaits, in as many queries as their names need. Ends when all have reported. */
-  async #ask(name: string, question: object, filters: readonly QueryFilter[], roll: RollCall, reportMs: number): Promise<void> {
+  async #ask(name: string, question: object, filters: readonly QueryFilter[], roll: RollCall, waits: Waits): Promise<void> {
     const payload = Buffer.from(JSON.stringify(question))
     // Leave out Serf agents, which would log the query as unknown.
     const known = { type: 'tag', tag: POLYCAST_TAG, expression: '.' } as const
-    const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, timeoutMs: reportMs }
-    await askMembers(this.#options, { name, payload, options }, roll, () => undefined, this.#closing.signal)
+    const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, timeoutMs: waits.timeoutMs }
+    await askMembers(this.#options, { name, payload, options, handlersMs: waits.handlersMs }, roll, () => undefined, this.#closing.signal)
   }
 
   // ---- the members ----
@@ -198,6 +208,13 @@ export class ReportedEvents {
       log('debug', 'the outcome of an event was not reported to its sender', { reason: asPolycastError(error).message })
     })
   }
+}
+
+type Waits = Pick<Question, 'handlersMs'> & { readonly timeoutMs: number }
+
+/** A timeout of the sender covers everything. Without one, members have `reachMs` to acknowledge, and their handlers have longer. */
+function waitsOf({ reportMs, wantsReport }: EventOptions, reachMs: number): Waits {
+  return { timeoutMs: reportMs ?? reachMs, handlersMs: reportMs === undefined && wantsReport === true ? HANDLERS_MS : 0 }
 }
 
 /** The outcomes that mean that a member did not get the event. */

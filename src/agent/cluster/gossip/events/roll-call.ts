@@ -2,8 +2,7 @@
  * Lists the members that a query or an event was meant for, with the outcome at each. It combines the replies with the list of members that
  * should have replied.
  *
- * Members that are down and unknown names are included from the start, so every intended receiver gets a line. Stopped members
- * are listed apart, and count only if all members are required.
+ * Members that are dead or stopped and unknown names are included from the start, so every intended receiver gets a line.
  */
 import { matches, namesOf, stoppedOf } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
@@ -25,12 +24,13 @@ const WENT_DOWN: HandlerOutcome = { result: 'failed', reason: 'the member went d
 export interface RollOptions {
   /** No reply is expected from a member for which this function returns false. */
   readonly canTake?: (member: Member) => boolean
-  /** Members that are dead, stopped or unknown are awaited too. */
-  readonly requiresAll?: boolean
+  /** With true, members that are dead, stopped or unknown are awaited too. With false, stopped ones are left out. */
+  readonly requiresAll?: boolean | undefined
 }
 
 export class RollCall {
   readonly requiresAll: boolean
+  readonly #skipsStopped: boolean
   readonly #selector: Selector
   readonly #canTake: (member: Member) => boolean
   readonly #stopped: Set<string>
@@ -40,8 +40,9 @@ export class RollCall {
   /** The number of selected members that were alive at the start. */
   readonly of: number
 
-  constructor(selector: Selector, members: readonly Member[], { canTake = () => true, requiresAll = false }: RollOptions = {}) {
-    this.requiresAll = requiresAll
+  constructor(selector: Selector, members: readonly Member[], { canTake = () => true, requiresAll }: RollOptions = {}) {
+    this.requiresAll = requiresAll === true
+    this.#skipsStopped = requiresAll === false
     this.#selector = selector
     this.#canTake = canTake
     this.#stopped = new Set(stoppedOf(selector, members))
@@ -51,7 +52,7 @@ export class RollCall {
     // Check names against all members: the selector's tags may have ruled out a known one.
     const known = new Set(members.flatMap(({ name, status }) => (status === 'left' ? [] : [name])))
     for (const name of namesOf(selector)) if (!known.has(name)) this.#add(name, 'unknown')
-    if (requiresAll) for (const name of this.#stopped) this.#add(name, 'stopped')
+    if (!this.#skipsStopped) for (const name of this.#stopped) this.#add(name, 'stopped')
   }
 
   /** Whether the selector means no member at all. */
@@ -74,6 +75,10 @@ export class RollCall {
     return this.#stopped.size === 0 ? {} : { stopped: [...this.#stopped].toSorted() }
   }
 
+  get awaited(): string[] {
+    return [...this.#awaited]
+  }
+
   isAwaited(name: string): boolean {
     return this.#awaited.has(name)
   }
@@ -82,6 +87,15 @@ export class RollCall {
   isSilent(name: string): boolean {
     const entry = this.#entries.get(name)
     return entry?.expected === 'no-answer' && !entry.isAcknowledged && !entry.hasAnswered && entry.outcome === undefined
+  }
+
+  /**
+   * Stops waiting for those of these members that have not acknowledged, or that never report an outcome: Serf agents and early versions.
+   * The others are running their handlers.
+   */
+  giveUp(names: Iterable<string>, members: readonly Member[]): void {
+    const mute = new Set(members.flatMap(({ name, protocol }) => (protocol === 0 ? name : [])))
+    for (const name of names) if (mute.has(name) || this.#entries.get(name)?.isAcknowledged !== true) this.#awaited.delete(name)
   }
 
   /** Updates the awaited members from the current list of members. Returns those that were away and are alive now. */
@@ -120,7 +134,7 @@ export class RollCall {
   #noteStopped(name: string): void {
     this.#stopped.add(name)
     this.#awaited.delete(name)
-    if (this.requiresAll) this.#add(name, 'stopped')
+    if (!this.#skipsStopped) this.#add(name, 'stopped')
     else if (this.#selector.terms.get('name')?.has(name) === true) this.#add(name, 'unknown')
     else this.#entries.delete(name)
   }

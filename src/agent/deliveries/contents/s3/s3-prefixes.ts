@@ -5,7 +5,7 @@
  * The version of a prefix is a hash of its listing. So an unchanged prefix costs its listing, and no object is read.
  */
 import { createHash } from 'node:crypto'
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, fail } from '../../../base/errors.ts'
 import { objectsOfVersion } from '../../../transfer/data-plane/publishing/former-prefixes.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { Listed } from '../../../transfer/sources/kinds/listed-source.ts'
@@ -34,14 +34,14 @@ export class S3Prefixes {
 
   /**
    * Whether a prefix has rules of its own, or is refused for its objects. An owner of version 0.2 would deliver it as it is.
-   * Undefined if this node cannot list it: perhaps only the seeds have a way to the store.
+   * A prefix that this node cannot list may have rules too.
    */
-  async needsRules(url: string): Promise<boolean | undefined> {
+  async needsRules(url: string): Promise<boolean> {
     const http = { ...this.#parts.settings?.http, retries: 0 }
     try {
       return (await this.#treeOf(parsePrefixUrl(url), undefined, http)).rules.length > 0
-    } catch (error) {
-      return isPolycastError(error, 'source-failed') || isPolycastError(error, 'source-forbidden') ? undefined : true
+    } catch {
+      return true // This node then reads the prefix itself, and reports the error.
     }
   }
 

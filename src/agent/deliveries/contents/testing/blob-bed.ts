@@ -95,7 +95,7 @@ export class BlobBed {
     const unused = (): never => assert.fail('these tests have no S3')
     const listings = new Listings({ dataPlane: node, known, http: {}, closing: closing.signal, log, s3: unused })
     const publisher = new ContentPublisher({ dataPlane: node, calls, known, clock, time, log, listings })
-    const urlResolver = new UrlResolver({ publisher, listings, known, clock, time, log, mustProve: false })
+    const urlResolver = new UrlResolver({ publisher, listings, known, calls, clock, time, log, mustProve: false })
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
     const locator = new ContentLocator({

@@ -27,6 +27,7 @@ import type { Publication, ContentPublisher, Sealed } from '../content-publisher
 import { Reads } from '../read-once/read-once.ts'
 import { unsignedUrl } from '../source-key.ts'
 import type { Listings } from '../listings.ts'
+import { withDateBelieved } from '../../../transfer/sources/fixed-dates.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { keyOf, loggable } from '../source-name.ts'
 import type { UrlSource } from '../source-name.ts'
@@ -39,6 +40,11 @@ export interface Freshness {
   readonly isFresh: boolean
   /** Accept the last known content if the source cannot be reached. */
   readonly mayBeStale: boolean
+  /**
+   * The order is a delivery's. It joins a reading that began before it only if the source proves that it still has that version. Gets
+   * join without that proof, because a thousand of them would otherwise read the source a thousand times.
+   */
+  readonly isForDelivery?: boolean
   /** The time of the order, by this node's steady time. Any request to the source from then on serves it. */
   readonly since: number
 }
@@ -62,6 +68,7 @@ interface Question {
   readonly source: UrlSource
   readonly key: string
   readonly isFresh: boolean
+  readonly isForDelivery: boolean
   readonly findHolder: FindHolder
 }
 
@@ -69,6 +76,8 @@ interface Question {
 interface Reading {
   readonly source: UrlSource
   readonly isFresh: boolean
+  /** It may be answered with an earlier reading, without proof that the source still has that version. */
+  readonly mayJoin: boolean
   readonly askedAt: number
   readonly publication: Promise<UrlContent>
   /** The resulting content, once the source was read to its end. */
@@ -80,7 +89,7 @@ const MAX_PRIVATE_NAMES = 4096
 /** An answer is kept this long for orders that were given before it but arrive later, ms. That covers starting a command and one call. */
 const KEEP_MS = 60_000
 
-interface Parts extends Pick<Node, 'clock' | 'time' | 'log'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log'> {
   readonly publisher: ContentPublisher
   readonly listings: Listings
   readonly known: KnownContents
@@ -105,7 +114,13 @@ export class UrlResolver {
   async publish(source: UrlSource, freshness: Freshness, findHolder: FindHolder): Promise<UrlContent> {
     // Orders that come while the thread starts are served by the request that follows.
     await this.#parts.publisher.awake()
-    const question = { source, key: this.#key(source), isFresh: freshness.isFresh, findHolder }
+    const question = {
+      source,
+      key: this.#key(source),
+      isFresh: freshness.isFresh,
+      isForDelivery: freshness.isForDelivery === true,
+      findHolder,
+    }
     try {
       return await this.#current(question, freshness.since)
     } catch (raw) {
@@ -114,12 +129,8 @@ export class UrlResolver {
       if (!isPolycastError(error, 'source-failed')) throw error
       const last = await this.#lastForAll(question)
       if (last === undefined) throw error
-      const { url = '', reason = '' } = error.params
-      if (!freshness.mayBeStale) {
-        const where = last.holder === undefined ? 'here' : `on ${last.holder}`
-        const hint = `the last content that it gave is still ${where}: --stale-if-error takes it`
-        throw fail('source-failed', { url, reason: `${reason}; ${hint}` }, error)
-      }
+      const { reason = '' } = error.params
+      if (!freshness.mayBeStale) throw withLastContent(error, last.holder ?? this.#parts.calls.selfName)
       this.#parts.log.warn(
         { logCode: 'source-stale', source: loggable(source.url), reason, content: last.known?.contentId },
         'a source cannot be reached; giving its last content',
@@ -177,7 +188,7 @@ export class UrlResolver {
     const { source, key, isFresh } = question
     return this.#reads.readOnce(readKeyOf(question), {
       share: async (last) => {
-        if (last.askedAt < since || (isFresh && !last.isFresh)) return undefined
+        if (last.askedAt < since || (isFresh && !last.isFresh) || (question.isForDelivery && last.mayJoin)) return undefined
         // Only a request under the same filter of addresses says whether the source is allowed.
         if (source.refusesLoopback !== last.source.refusesLoopback) return undefined
         const isSameAsker = last.source.url === source.url && isDeepStrictEqual(last.source.headers, source.headers)
@@ -197,7 +208,8 @@ export class UrlResolver {
 
   /** Proves another URL of the same object at the source. The request is small if the source names versions; otherwise it is read again. */
   async #proven(source: UrlSource, key: string, shared: UrlContent): Promise<UrlContent> {
-    const changed = await this.#parts.publisher.url(source, shared.version ?? this.#nameOf(key)?.version)
+    const version = shared.version ?? this.#nameOf(key)?.version
+    const changed = await this.#parts.publisher.url(source, version && withDateBelieved(version))
     return this.#withLeftOut(changed ?? shared, source.url)
   }
 
@@ -219,7 +231,13 @@ export class UrlResolver {
     const recorded = this.#parts.records?.find(this.#identity(source), true) ?? Promise.resolve<RecordedSource>({})
     const running = before?.contentId === undefined ? before?.publication : undefined
     const publication = recorded.then(async (record) => this.#withLeftOut(await this.#ask(question, await running, record), source.url))
-    const reading: Reading = { source, isFresh, askedAt: this.#parts.time.now(), publication }
+    const reading: Reading = {
+      source,
+      isFresh,
+      mayJoin: running !== undefined && !question.isForDelivery,
+      askedAt: this.#parts.time.now(),
+      publication,
+    }
     const end = (): void => lease.end()
     const keep = ({ contentId, totalBytes, version }: Sealed, name: string, rules: readonly string[]): void => {
       reading.contentId = contentId
@@ -275,10 +293,10 @@ export class UrlResolver {
     const { source, key, isFresh, findHolder } = question
     const { url } = source
     const { last: record } = recorded
-    // A source without versions cannot say whether it has changed, so orders that come during a reading share that reading.
-    if (running !== undefined && running.version === undefined && !isFresh) return running
+    const mayJoin = running !== undefined && !isFresh && !question.isForDelivery
+    if (mayJoin && running.version === undefined) return running
     const held = running ?? (record === undefined ? await this.#held(key) : undefined)
-    const version = isFresh ? undefined : (held ?? record)?.version
+    const version = isFresh ? undefined : mayJoin ? withDateBelieved(running.version!) : (held ?? record)?.version
     // The record of a running reading is that reading's own.
     const unfinished = running === undefined ? recorded.unfinished : undefined
     const continued = isFresh || this.#parts.urlParts?.hasWrong(unfinished) === true ? undefined : unfinished
@@ -381,6 +399,12 @@ function isProvedByListing({ url }: UrlSource): boolean {
 /** Orders with the same key share a reading. */
 function readKeyOf({ source, key }: Question): string {
   return isProvedByListing(source) ? source.url : key
+}
+
+/** Adds to the error of a source that its last content could be had: from the member `holder`. */
+export function withLastContent(error: PolycastError, holder: string): PolycastError {
+  const { url = '', reason = '' } = error.params
+  return fail('source-failed', { url, reason, variant: 'has-last', where: `on ${holder}` }, error)
 }
 
 /** The warning for a user whose order gets a content that may be out of date. */

@@ -81,7 +81,7 @@ export function laterOf(a: ArchivedRelease, b: ArchivedRelease): ArchivedRelease
 function settingsOf(order: ShownOrder): Settings {
   const { name, createDirectories, isTree, attributes, placing, steps, totalBytes, leftOut, isUncompressed } = order
   // `spare` is dropped: the source's rules only protect existing files from removal, and a new release folder has no files yet.
-  const { spare: _spare, ...kept } = placing ?? {}
+  const { spare: _spare, sourceId: _sourceId, ...kept } = placing ?? {}
   return {
     ...{ name, createDirectories, ...(isTree !== undefined && { isTree }), ...(attributes && { attributes }), ...(steps && { steps }) },
     ...(Object.keys(kept).length > 0 && { placing: kept }),

@@ -31,6 +31,7 @@ interface Parts {
   readonly archive: ReleaseArchive
   readonly inventory: Inventory
   readonly isSecured: boolean
+  readonly isTemporary?: boolean | undefined
   /** This node's root for relative destinations. The other members are assumed to have the same one. */
   readonly destRoot: string
   /** The deliveries of the cluster that its replicas still have. Errors: member-unreachable. */
@@ -49,6 +50,8 @@ interface Fleet {
 
 const CALLS_AT_ONCE = 64
 const CALL_TIMEOUT_MS = 5_000
+/** The longest that a new release waits for the first replica of its history. */
+const RECENT_READ_MS = 3_000
 
 export class Destinations {
   readonly #parts: Parts
@@ -57,26 +60,33 @@ export class Destinations {
     this.#parts = parts
   }
 
-  /**
-   * Returns the lowest rank that a new release may have, and the paths that the previous release shared but this one does not. Never
-   * rejects.
-   */
-  async placeInHistory(order: NewRelease): Promise<{ leastRank: number; unshared: string[] }> {
+  /** Whether the cluster lasts only for one command with `--ssh`. */
+  get isTemporary(): boolean {
+    return this.#parts.isTemporary === true
+  }
+
+  /** The lowest rank that a new release may have. Never rejects. */
+  async leastRank(order: NewRelease): Promise<number> {
     const { archive, ledger } = this.#parts
     const dest = destOf(order)
     const own = [...ledger.orders.values()].filter((one) => isRelease(one) && destOf(one) === dest)
-    const history = historyOf(await archive.quickly(dest))
-    const leastRank = nextRank([...history, ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))])
-    const shared = order.steps?.shared ?? []
-    const before = desiredOf(groupOf(history, order.selector, this.membersOf()))?.settings.steps?.shared ?? []
-    const unshared = before.filter((path) => !shared.some((one) => isWithin(one, `${path}/`)))
-    return { leastRank, unshared: order.steps?.undoes === undefined ? unshared : [] }
+    return nextRank([...(await archive.quickly(dest)), ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))])
+  }
+
+  /** The history of one destination, however its releases have spelled it. It is far cheaper than `find`. Never rejects. */
+  async recent(dest: string): Promise<History> {
+    const { archive, destRoot } = this.#parts
+    const place = this.placeOf(dest)
+    const spellings = isWithin(destRoot, place) ? [place, posix.relative(destRoot, place) || '.'] : [place]
+    const archived = (await Promise.all(spellings.map((one) => archive.quickly(one, RECENT_READ_MS)))).flat()
+    const own = this.ownReleases((order) => this.placeOf(destOf(order)) === place)
+    return historyOf(new Map([...archived, ...own].map((entry) => [entry.id, entry])).values())
   }
 
   /** The releases and undos that were ordered at this node, as far as its ledger has them. */
-  ownReleases(): ArchivedRelease[] {
+  ownReleases(isMeant: (order: OrderRecord) => boolean = () => true): ArchivedRelease[] {
     const { calls, ledger } = this.#parts
-    return [...ledger.orders.values()].filter((order) => isRelease(order) && isOwn(order, calls.selfName)).map(archivedOf)
+    return [...ledger.orders.values()].filter((order) => isRelease(order) && isOwn(order, calls.selfName) && isMeant(order)).map(archivedOf)
   }
 
   /** Whether an undo has taken a release back. Errors: member-unreachable. */
@@ -95,7 +105,7 @@ export class Destinations {
     if (text === undefined) return all
     const tests: ((entry: ArchivedRelease) => boolean)[] = [
       ({ id }) => id === text,
-      ({ dest }) => this.#placeOf(dest) === this.#placeOf(text),
+      ({ dest }) => this.placeOf(dest) === this.placeOf(text),
       ({ dest, settings }) => settings.name === text || posix.basename(dest) === text,
     ]
     const found = tests.map((test) => all.filter((history) => history.some(test))).find((some) => some.length > 0)
@@ -119,15 +129,22 @@ export class Destinations {
     return described
   }
 
-  /** Whether a destination is at or below one of these places, judged by their text. */
-  isWithin(places: readonly string[], dest: string): boolean {
-    return places.some((place) => isWithin(this.#placeOf(place), this.#placeOf(dest)))
+  /** The absolute path that a destination's text names. */
+  placeOf(dest: string): string {
+    return posix.resolve(this.#parts.destRoot, dest)
   }
 
-  /** Finds the members of selectors. Members that have left do not count, unless they are among `machines`. */
-  membersOf(machines?: readonly InventoryMachine[]): MembersOf {
+  /** Whether a destination is at or below one of these places, judged by their text. */
+  isWithin(places: readonly string[], dest: string): boolean {
+    return places.some((place) => isWithin(this.placeOf(place), this.placeOf(dest)))
+  }
+
+  /** Finds the members of selectors, or else the `machines`. Members that have left do not count, except stopped ones `withStopped`. */
+  membersOf(machines?: readonly InventoryMachine[], withStopped: boolean = false): MembersOf {
     const { calls } = this.#parts
-    const known = machines?.map(asDeadMember) ?? [calls.self, ...calls.others()].filter(({ status }) => status !== 'left')
+    const known =
+      machines?.map(asDeadMember) ??
+      [calls.self, ...calls.others()].filter(({ status, isStopped }) => status !== 'left' || (withStopped && isStopped))
     const found = new Map<string, Set<string>>()
     return (text) => {
       if (found.has(text)) return found.get(text)!
@@ -162,17 +179,13 @@ export class Destinations {
     }
     const places = new Map<string, ArchivedRelease[]>()
     for (const entry of [...archived.filter(({ id }) => !live.has(id)).map(gone), ...live.values()])
-      places.set(this.#placeOf(entry.dest), [...(places.get(this.#placeOf(entry.dest)) ?? []), entry])
+      places.set(this.placeOf(entry.dest), [...(places.get(this.placeOf(entry.dest)) ?? []), entry])
     return { all: [...places].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => historyOf(entries)), unproven }
-  }
-
-  #placeOf(dest: string): string {
-    return posix.resolve(this.#parts.destRoot, dest)
   }
 
   async #describe(history: History, hasMembers: boolean, lapses: ReadonlyMap<string, string>, fleet?: Fleet): Promise<DestinationInfo> {
     const { calls } = this.#parts
-    const membersOf = this.membersOf(fleet?.machines)
+    const membersOf = this.membersOf(fleet?.machines, true)
     const machines = new Map(fleet?.machines.map((machine) => [machine.name, machine]))
     const { dest } = history.at(-1)!
     const selectors = [...new Set(history.map(({ selector }) => selector))]
@@ -198,7 +211,8 @@ export class Destinations {
   async #ask(member: Member, dest: string, desiredContentId: string | undefined): Promise<MemberRelease> {
     const { calls, inUseHere, closing: signal } = this.#parts
     const about = { name: member.name, ...(desiredContentId !== undefined && { desiredContentId }) }
-    if (!isLive(member)) return { ...about, state: 'unknown', reason: member.loss?.message ?? 'it is down' }
+    if (!isLive(member))
+      return { ...about, state: 'unknown', reason: member.loss?.message ?? (member.isStopped === true ? 'it is stopped' : 'it is down') }
     try {
       const inUse = await (member.name === calls.selfName
         ? inUseHere({ dest })

@@ -77,10 +77,10 @@ export class ReleaseArchive {
   }
 
   /** The entries of one destination, from the first replica that answers. Never rejects. */
-  async quickly(dest: string): Promise<ArchivedRelease[]> {
+  async quickly(dest: string, withinMs: number = QUICK_READ_MS): Promise<ArchivedRelease[]> {
     const { records } = this.#parts
     const subject = subjectOf(dest)
-    const reach: Reach = { isEnough: (names) => names.some((name) => records.replicas.isReplica(name, subject)), withinMs: QUICK_READ_MS }
+    const reach: Reach = { isEnough: (names) => names.some((name) => records.replicas.isReplica(name, subject)), withinMs }
     const earlier = this.#parts.earlier?.().filter((entry) => entry.dest === dest) ?? []
     return entriesIn((await records.read(subject, reach)).records).concat(earlier)
   }

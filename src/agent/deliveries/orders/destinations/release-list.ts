@@ -45,7 +45,8 @@ function infoOf(line: History, group: History, lapses: Lapses): { -readonly [Key
       id,
       repeats: line.filter((entry) => entry !== named).map((entry) => entry.id),
       name: settings.name,
-      selector: (standing.at(-1) ?? last).selector,
+      // A wider standing order replaces a narrower one, so the first is the widest.
+      selector: (standing[0] ?? last).selector,
       createdAt,
     },
     ...(contentId && { contentId }),

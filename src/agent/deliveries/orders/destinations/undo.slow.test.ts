@@ -93,7 +93,7 @@ test('a standing release is listed with its own selector, also after a repeat fo
   const site = await ReleaseBed.open(t, ['ci'], 2)
   const { id } = await site.release('ci', 'v1', { standing: true })
   await site.bed.shown('ci', id, ({ state }) => state === 'standing')
-  await site.bed.awaited((await site.release('ci', 'v1', { selector: 'name=web1' })).ended)
+  await site.bed.shown('ci', (await site.release('ci', 'v1', { selector: 'name=web1' })).id, ({ state }) => state === 'standing')
   const [{ releases } = assert.fail()] = await site.bed.awaited(site.bed.of('ci').destinations.list('srv'))
   assert.deepEqual(
     releases.map((one) => [one.id, one.selector]),
@@ -178,7 +178,7 @@ test('the undo of a standing release names a member that is stopped, and still r
   for (const version of ['v1', 'v2']) await release(site, version, { standing: true })
   bed.crash('web2')
   bed.cluster.change({ ...bed.cluster.members.get('web2')!, status: 'left', isStopped: true })
-  assert.deepEqual((await undo(site)).warnings, ['Not included yet, because they are stopped: web2.'])
+  assert.deepEqual((await undo(site)).owed, ['web2'])
 })
 
 test('when a cancelled release is ordered again, the list names the order that is running', async (t) => {

@@ -5,33 +5,28 @@
 import { planUndo } from '../../../../core/delivery/destination/undo-plan.ts'
 import type { UndoPlan } from '../../../../core/delivery/destination/undo-plan.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
-import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
+import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { notFromMembers, type OrderGuard } from '../../../security/access/order-guard.ts'
+import { notFromMembers } from '../../../security/access/order-guard.ts'
 import { holderOf, isLimited } from '../../../security/access/token-limits.ts'
 import { ORDERS_POLICY } from '../delivery-messages.ts'
 import { outsideToken } from '../receiving/destination.ts'
 import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { stepsOf } from '../rolling/steps.ts'
-import { absentOf } from '../sending/absent-members.ts'
+import { chooseReceivers, type ReceiverParts } from '../sending/order-receivers.ts'
 import { NO_SUPPLY } from '../sending/ticket-supplier.ts'
 import type { TicketSupplier, Supply } from '../sending/ticket-supplier.ts'
 import type { ArchivedRelease } from './archived-release.ts'
 import type { Destinations } from './destinations.ts'
 import type { UndoOrder } from '../order-requests.ts'
 
-export interface UndoParts {
-  readonly calls: Calls
-  readonly clock: Clock
+export interface UndoParts extends ReceiverParts {
   readonly cluster: ClusterDeliveries
   readonly destinations: Destinations
   readonly ticketSupplier: TicketSupplier
-  readonly guard?: OrderGuard | undefined
 }
 
 /** A node that is not a seed asks this many members whether they accept its orders. */
@@ -51,38 +46,35 @@ export async function prepareUndo(
   order: UndoOrder,
   { signer, signal }: { signer: OrderSigner | undefined; signal: AbortSignal },
 ): Promise<{ record: Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> & { source: { kind: 'id' } }; supply: Supply }> {
-  const { calls, clock, cluster, guard } = parts
+  const { calls, cluster, guard } = parts
   const plan = await planOf(parts, text, order)
   const { selector, undone, target, overruled } = plan
   const { steps: _steps, leftOut, ...settings } = { ...(target ?? undone).settings, leftOut: undone.settings.leftOut }
   const course = courseOf(plan, order)
-  const isStanding = target !== undefined && overruled.some((entry) => entry.isStanding && entry.selector === selector)
-  // A member that has left since the release may only be rebooting, and would come back running that release, so it counts as a receiver. A
-  // standing undo does not need that, since it serves the member on its return.
-  const absenceMs = isStanding ? 0 : clock.now() - undone.createdAt
-  const meant = parseSelector(selector)
-  const members = [calls.self, ...calls.others()]
-    .filter((member) => member.name !== leftOut && isReceiver(meant, member, '', true))
-    .filter(({ name, status }) => status !== 'left' || calls.goneForMs(name) < absenceMs)
-  if (members.length === 0 && !isStanding) throw fail('selector-empty', { selector })
+  // An undo for a part of a group stands too, or a machine that joins that part would get the release that was taken back.
+  const isStanding = target !== undefined && overruled.some((entry) => entry.isStanding)
+  // A term of a release that no machine has any more is no slip. Over ssh, the command has made the selector from its hosts.
+  const isTyped = order.selector !== undefined && !parts.destinations.isTemporary
+  const allow = [...(order.allow ?? []), ...(isTyped ? [] : ['selector-unmatched'])]
+  const inheritedFrom = [undone, ...overruled].map((entry) => entry.selector)
+  const { live, fields } = await chooseReceivers(parts, { selector, without: leftOut, isStanding, allow, inheritedFrom })
   if (signer !== undefined) {
-    guard?.checkSigner(signer, members.filter(isLive), settings.placing)
+    guard?.checkSigner(signer, live, settings.placing)
     checkReach(parts, signer, plan)
-  } else if (guard?.isSeed === false) await checkAccepted(calls, members, signal)
+  } else if (guard?.isSeed === false) await checkAccepted(calls, live, signal)
   // A standing order for a wider group is not cancelled, because it still serves the other members.
   const ending = overruled.filter((entry) => entry.verdict === 'running' || (entry.isStanding && entry.selector === selector))
   for (const { id } of ending) await cluster.leadership.command(id, 'cancel', signer)
   const contentId = target?.contentId
   const supply = contentId === undefined ? NO_SUPPLY : await providerOf(parts, contentId, signal)
-  const { stopped } = absentOf(parts, selector)
   const record = {
-    ...{ ...settings, ...course, selector, dest: undone.dest, here: true, attempt: 0, ticket: supply.ticket, isTracker: supply.isTracker },
+    ...{ ...settings, ...course, selector, dest: undone.dest, attempt: 0, ticket: supply.ticket, isTracker: supply.isTracker },
     source: { kind: 'id', id: contentId ?? undone.contentId ?? supply.ticket.swarmId } as const,
     ...(target !== undefined && contentId !== undefined && { returnsTo: target.id, contentId, namedContent: contentId }),
     ...(leftOut !== undefined && { leftOut }),
-    ...(isStanding && { standing: 'beginning' as const, ...(stopped && { stopped }) }),
-    warnings: warningsOf(plan, isStanding),
-    members: Object.fromEntries(members.map(({ name }) => [name, null])),
+    ...(isStanding && { standing: 'beginning' as const }),
+    warnings: warningsOf(plan),
+    ...fields,
   }
   return { record, supply }
 }
@@ -145,7 +137,7 @@ function checkReach({ destinations }: UndoParts, { identity }: OrderSigner, { se
  * halfway. A member that cannot tell counts as willing. Errors: order-refused.
  */
 async function checkAccepted(calls: Calls, members: readonly Member[], signal: AbortSignal): Promise<void> {
-  const asked = members.filter((member) => member.name !== calls.selfName && isLive(member)).slice(0, MAX_ASKED)
+  const asked = members.filter((member) => member.name !== calls.selfName).slice(0, MAX_ASKED)
   const refuses = async (member: Member): Promise<boolean> => {
     if (!calls.supports(member.name, 'order-policy')) return false
     const policy = await calls.call(member, ORDERS_POLICY, {}, { timeoutMs: CALL_TIMEOUT_MS, signal }).catch(() => undefined)
@@ -176,16 +168,16 @@ async function providerOf({ calls, ticketSupplier }: UndoParts, id: string, sign
   })
 }
 
-function warningsOf({ target, skipped, overruled }: Planned, isStanding: boolean): string[] {
+function warningsOf({ selector, target, skipped, overruled }: Planned): string[] {
   const warnings = skipped.map(
     ({ id, verdict }) => `The release ${id} is skipped, because it ${verdict === 'failed' ? 'failed' : 'was halted'}.`,
   )
   if (target === undefined)
     warnings.push('The history has no earlier good release, so each member goes back to the one that it ran before.')
-  const standing = overruled.find((entry) => entry.isStanding)
-  if (standing === undefined || isStanding) return warnings
+  const standing = overruled.findLast((entry) => entry.isStanding)
+  if (standing === undefined || target !== undefined) return warnings
   return [
     ...warnings,
-    target === undefined ? 'No order stands any more.' : `The standing order ${standing.id} goes on for ${standing.selector}.`,
+    standing.selector === selector ? 'No order stands any more.' : `The standing order ${standing.id} goes on for ${standing.selector}.`,
   ]
 }

@@ -9,6 +9,7 @@ import { onAbort } from '../../../base/waiting.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { DeliveryInfo, LapsedOrder } from '../delivery-info.ts'
+import { isNarrower } from '../destinations/selector-nesting.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { wantedPath } from '../receiving/wanted-path.ts'
 import { infoOf } from '../receivers.ts'
@@ -105,20 +106,28 @@ export class ClusterDeliveries {
     )
   }
 
+  /** The standing orders, and `withReleases` the running releases; oldest first. Version 0.6.0 adds its other running orders. */
+  async runningOrders(withReleases: boolean): Promise<ShownOrder[]> {
+    // If no replica answers, none are found. A new order itself then reports that it has no copy.
+    const found = await this.#lookup.orders({ isRunningOnly: true, only: withReleases ? 'releases' : 'standing' }).catch(() => [])
+    // A replica that has missed the end of an order still lists it.
+    return found.filter(({ ended }) => ended === undefined)
+  }
+
   /**
-   * The older standing orders for the same members that write only to this order's places, or bring only images that it brings too.
+   * The older standing orders for none but this order's members that write only to its places, or bring only images that it brings too.
    * A newer order may have been recorded first, if its source was quicker to open.
    */
   async standingLike(order: OrderRecord): Promise<string[]> {
-    // If no replica answers, no standing orders are found. The new order itself then reports that it has no copy.
-    const running = await this.#lookup.orders({ isRunningOnly: true }).catch(() => [])
+    const running = await this.runningOrders(false)
+    const members = [this.#parts.calls.self, ...this.#parts.calls.others()]
     const images = order.steps?.images?.map((image) => image.name)
     const placed = { ...order, path: wantedPath(order) }
     // Agents before 0.6.0 name several sources in the same way, but do not mark the order.
     const isCovered = (one: ShownOrder): boolean =>
       [one.attributes, order.attributes].some((attributes) => covers(placed, { ...one, attributes, path: wantedPath(one) }))
     const isSame = (one: ShownOrder): boolean =>
-      one.selector === order.selector &&
+      (order.steps?.program === undefined ? isNarrower(one.selector, order.selector, members) : one.selector === order.selector) &&
       one.steps?.program?.processor === order.steps?.program?.processor &&
       (images || one.steps?.images
         ? one.steps?.images?.every(({ name }) => images?.includes(name)) === true

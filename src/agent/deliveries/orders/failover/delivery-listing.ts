@@ -10,8 +10,8 @@ import type { DeliveryInfo } from '../delivery-info.ts'
 import { validityOf } from '../order-words.ts'
 import { infoOf } from '../receivers.ts'
 import { DELIVERIES_INDEX, DELIVERIES_SHOW } from './failover-messages.ts'
-import type { Listed, Shown, ShowParams, ShowResult } from './failover-messages.ts'
-import { idOf, MAX_WARNINGS, ORDER_KEY, orderOf, subjectOf } from './order-records.ts'
+import type { IndexParams, Listed, Shown, ShowParams, ShowResult } from './failover-messages.ts'
+import { headOf, idOf, MAX_WARNINGS, ORDER_KEY, orderOf, subjectOf } from './order-records.ts'
 import { shownOrder } from '../ledger/order-fields.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'records'> {
@@ -34,17 +34,21 @@ export class Listing {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    parts.calls.handle(DELIVERIES_INDEX, ({ id }) => Promise.resolve(this.index(id)))
+    parts.calls.handle(DELIVERIES_INDEX, (params) => Promise.resolve(this.index(params)))
     parts.calls.handle(DELIVERIES_SHOW, (params) => Promise.resolve(this.show(params)))
   }
 
-  index(id?: string): Listed[] {
+  index({ id, only }: IndexParams): Listed[] {
     const { records } = this.#parts
     const held = [...(id === undefined ? records.subjects('delivery') : [subjectOf(id)])].flatMap((subject) => {
       const order = records.held(subject)?.get(ORDER_KEY)
       return order === undefined ? [] : [{ id: idOf(subject)!, orderStamp: order.stamp, isRunning: order.isPinned === true }]
     })
-    return latest(held).map((listed) => {
+    const isMeant = (listed: (typeof held)[number]): boolean => {
+      const head = only !== undefined && listed.isRunning ? headOf(records.held(subjectOf(listed.id))) : undefined
+      return only === undefined || head?.standing !== undefined || (only === 'releases' && head?.steps?.isRelease === true)
+    }
+    return latest(held.filter(isMeant)).map((listed) => {
       const subject = records.held(subjectOf(listed.id))!
       let stamp = 0
       for (const record of subject.values()) stamp = Math.max(stamp, record.stamp)

@@ -66,6 +66,13 @@ const apiResult = z.object({
   host: z.string().max(64),
 })
 
+export type IndexParams = Inferred<typeof indexParams>
+const indexParams = z.object({
+  id: z.exactOptional(deliveryId),
+  /** Lists only the standing orders, and with `releases` also the running releases. Version 0.6.0 ignores it. */
+  only: z.exactOptional(z.enum(['standing', 'releases'])),
+})
+
 const idParams = z.object({ id: deliveryId })
 
 /** Whether the called node coordinates a delivery, or has done so to its end. */
@@ -75,7 +82,7 @@ export const DELIVERY_DRIVES = nodeCall(
   z.object({ drives: z.boolean() }),
 )
 /** The running and the last deliveries of which the called node has a copy; with `id` that one alone. */
-export const DELIVERIES_INDEX = nodeCall('deliveries.index', z.object({ id: z.exactOptional(deliveryId) }), z.array(listed))
+export const DELIVERIES_INDEX = nodeCall('deliveries.index', indexParams, z.array(listed))
 export const DELIVERIES_SHOW = nodeCall('deliveries.show', showParams, showResult)
 export const DELIVERY_COMMAND = nodeCall('delivery.command', commandParams, nothing)
 export const NODE_API = nodeCall('node.api', nothing, apiResult)

@@ -203,14 +203,13 @@ test('no standby takes over while a receiver of version 0.1 lacks the content', 
   assert.equal(info.driver, undefined)
 })
 
-test('the same id at another node joins the delivery; another order with it runs without copies', async (t) => {
+test('the same id at another node joins the delivery; another order with it is refused', async (t) => {
   const { bed, source, letGo } = await underWay(t, SEEDS, ['web2'])
   assert.equal((await bed.of('seed1').orders.findSame({ source, selector: 'role=web', id: 'd1' }))?.origin, 'ci')
   letGo()
   const order = { source, selector: 'name=seed2', id: 'd1' }
-  assert.equal(await bed.of('seed1').orders.findSame(order), undefined)
-  const other = await bed.send('seed1', order)
-  assert.deepEqual([other.state, other.origin], ['done', undefined])
+  await assert.rejects(bed.of('seed1').orders.findSame(order), failsWith('bad-request'))
+  await assert.rejects(bed.send('seed1', order), failsWith('bad-request'))
   assert.equal((await bed.shown('seed3', 'd1', hasEnded)).selector, 'role=web')
   await assert.rejects(bed.of('seed1').cluster.show('d2'), failsWith('delivery-not-found'))
 })
@@ -218,7 +217,9 @@ test('the same id at another node joins the delivery; another order with it runs
 test('a delivery to 6,000 members is copied and shown whole', async (t) => {
   const bed = await Bed.open(t, [...SEEDS, 'web1'])
   const names = Array.from({ length: 6000 }, (_, index) => `name=${index}`)
-  const delivery = await bed.of('seed1').send({ source: await bed.file('f', randomBytes(KIB)), selector: names.join(), timeoutMs: 1000 })
+  const delivery = await bed
+    .of('seed1')
+    .send({ source: await bed.file('f', randomBytes(KIB)), selector: names.join(), timeoutMs: 1000, allow: ['selector-unmatched'] })
   delivery.cancel('it is enough')
   await delivery.ended
   bed.kill('seed1')

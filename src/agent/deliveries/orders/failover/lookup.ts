@@ -6,6 +6,7 @@
  */
 import type { Node } from '../../../cluster/node/node.ts'
 import { fail } from '../../../base/errors.ts'
+import { within } from '../../../base/waiting.ts'
 import { beyondLimits } from '../../../base/rights/member-limits.ts'
 import { isLimited } from '../../../cluster/membership/member.ts'
 import { compareBallots } from '../../../../core/lib/ballot.ts'
@@ -13,18 +14,19 @@ import type { DeliveryInfo } from '../delivery-info.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { infoOf } from '../receivers.ts'
 import { DELIVERIES_INDEX, DELIVERIES_SHOW } from './failover-messages.ts'
-import type { Listed, Shown, ShowParams } from './failover-messages.ts'
+import type { IndexParams, Listed, Shown, ShowParams } from './failover-messages.ts'
 import { subjectOf } from './order-records.ts'
 import { latest } from './delivery-listing.ts'
 import type { Listing } from './delivery-listing.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
 
-interface Parts extends Pick<Node, 'calls' | 'records' | 'closing'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'records' | 'closing'> {
   readonly listing: Listing
 }
 
 interface ListOptions {
   readonly isRunningOnly?: boolean
+  readonly only?: IndexParams['only']
 }
 
 /** The newest copy of a delivery, and the nodes that have one: the best first. */
@@ -34,6 +36,8 @@ export interface Found extends Listed {
 
 /** A node that takes longer than this to answer is left out of the result. */
 const CALL_TIMEOUT_MS = 3_000
+/** Every new order asks for the standing ones. Once it has one replica's list, it waits only this long for a silent replica. */
+const NEW_ORDER_MS = 1_000
 const MAX_IDS_A_CALL = 1_000
 
 export class Lookup {
@@ -54,13 +58,13 @@ export class Lookup {
   }
 
   /** The deliveries of `list`, without reading them. Errors: as `list`. */
-  async index({ isRunningOnly = false }: ListOptions = {}): Promise<Found[]> {
-    return latest(await this.#index(undefined)).filter(({ isRunning }) => isRunning || !isRunningOnly)
+  async index({ isRunningOnly = false, only }: ListOptions = {}): Promise<Found[]> {
+    return latest(await this.#index(only === undefined ? {} : { only })).filter(({ isRunning }) => isRunning || !isRunningOnly)
   }
 
   /** Errors: as `list`. */
   async find(id: string): Promise<Found | undefined> {
-    return (await this.#index(id)).find((found) => found.id === id)
+    return (await this.#index({ id })).find((found) => found.id === id)
   }
 
   /** Errors: as `list`. */
@@ -69,20 +73,19 @@ export class Lookup {
     return found && (await this.#read([found])).map(infoOfShown)[0]
   }
 
-  async #index(id: string | undefined): Promise<Found[]> {
-    const { calls, records, listing } = this.#parts
+  async #index(params: IndexParams): Promise<Found[]> {
+    const { id } = params
+    const { calls, clock, records, listing } = this.#parts
     if (isLimited(calls.self)) throw beyondLimits(calls.selfName, "see the cluster's deliveries")
     const others = records.replicas.all().filter(({ name }) => name !== calls.selfName)
-    const ask = async (name: string): Promise<[string, readonly Listed[]]> => [
-      name,
-      await this.#call(name, DELIVERIES_INDEX, id === undefined ? {} : { id }),
-    ]
-    const answers = await Promise.allSettled(others.map(({ name }) => ask(name)))
-    const lists = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
+    const lists: [string, readonly Listed[]][] = []
+    const asking = Promise.allSettled(others.map(async ({ name }) => lists.push([name, await this.#call(name, DELIVERIES_INDEX, params)])))
     const isReplica = (id === undefined ? records.replicas.all() : records.replicas.of(subjectOf(id))).some(
       ({ name }) => name === calls.selfName,
     )
-    const own = listing.index(id)
+    if (params.only !== undefined) await within(clock, NEW_ORDER_MS, asking)
+    if (params.only === undefined || (lists.length === 0 && !isReplica)) await asking
+    const own = listing.index(params)
     if (lists.length === 0 && others.length > 0 && !isReplica && (id === undefined || own.length === 0))
       throw fail('member-unreachable', {
         address: others.map(({ name }) => name).join(', '),

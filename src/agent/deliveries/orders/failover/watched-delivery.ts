@@ -81,7 +81,9 @@ function* changesOf(before: DeliveryInfo, now: DeliveryInfo, receipts: Map<strin
     ({ name, state, haveBytes }) => known.get(name)?.state !== state || known.get(name)?.haveBytes !== haveBytes,
   )
   const isOther =
-    now.notice !== before.notice || JSON.stringify([now.rollout, now.yielding]) !== JSON.stringify([before.rollout, before.yielding])
+    now.contentId !== before.contentId ||
+    now.notice !== before.notice ||
+    JSON.stringify([now.rollout, now.yielding]) !== JSON.stringify([before.rollout, before.yielding])
   if (changed.length > 0 || isOther) yield progressOf(now, changed)
   for (const { name, receipt } of now.members) {
     const told = receipts.get(name)

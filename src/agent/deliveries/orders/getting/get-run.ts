@@ -228,7 +228,8 @@ export class RunningGet implements Get {
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
     this.#lastWork = `the disk of ${output}`
     // From here on the get cannot be cancelled. A client that cancels now is told that the output is there.
-    const written = output === undefined ? undefined : await dataPlane.output(info.id, output, { overwrite })
+    const request = { overwrite, isGet: true, placing: { allow: this.#record.allow ?? [] } } as const
+    const written = output === undefined ? undefined : await dataPlane.output(info.id, output, request)
     const warnings = [...(acquired.warnings ?? []), ...(written?.files?.warnings ?? [])]
     return {
       contentId: info.id,
@@ -280,6 +281,7 @@ export class RunningGet implements Get {
     return this.#parts.fetcher.acquire(this.#source, {
       isFresh,
       mayBeStale: this.#record.mayBeStale === true,
+      allow: this.#record.allow,
       priority: this.#record.priority ?? this.#parts.defaultPriority(),
       since: this.#since,
       signal: this.#abort.signal,

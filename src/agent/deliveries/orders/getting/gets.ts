@@ -59,9 +59,10 @@ export class Gets {
       ...(order.overwrite === undefined ? {} : { overwrite: order.overwrite }),
       ...(digest === undefined ? {} : { digest: digest.text }),
       ...(order.priority && { priority: order.priority }),
+      ...(order.allow && { allow: order.allow }),
       isFresh: order.fresh === true,
       isAttended,
-      ...((order.staleIfError ?? order.fresh !== true) ? { mayBeStale: true } : {}),
+      ...(order.staleIfError === true ? { mayBeStale: true } : {}),
       createdAt: this.#parts.clock.now(),
     }
     this.#note(this.#parts.ledger.record({ t: 'get', get: record }))

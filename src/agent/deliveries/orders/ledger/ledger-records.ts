@@ -17,7 +17,7 @@ import type { copiedOrder } from './order-fields.ts'
 
 /** A delivery that was ordered on this node, or that it has inherited. */
 export interface OrderRecord extends Omit<z.output<typeof copiedOrder>, 'lead' | 'ageMs'> {
-  /** Absent if the order has no copies: version 0.1 took it, or another order had its id. */
+  /** Absent if the order has no copies: it is a dry run, or an earlier version took it. */
   lead?: Lead
   /** The steady time (steady-time.ts) at which it was given; earlier versions left it out. */
   givenAt?: number
@@ -57,6 +57,7 @@ export interface GetRecord {
   priority?: Priority
   isFresh: boolean
   mayBeStale?: boolean
+  allow?: readonly string[]
   /** Whether a client is waiting for the get, in which case a restart ends it. Earlier versions left this out. */
   isAttended?: boolean
   createdAt: number

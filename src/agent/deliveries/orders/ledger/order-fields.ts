@@ -73,20 +73,16 @@ export const shownOrder = z.object({
   warnings: optional(texts),
   /** The name of the token that gave the order. Absent if the node's operator did. */
   orderedBy: optional(text),
-  /** The node that matches the selector but is not a receiver, because the order, or the release that it undoes, was given there. */
+  /** The node that matches the selector but is not a receiver: the order, or the release that it undoes, was given there and says so. */
   leftOut: optional(nodeName),
-  /** The order's token may not deliver to `leftOut`. */
-  isHereForbidden: yes,
-  /** Some of the members that match the selector, but had retired at the time of the order. */
-  departed: optional(z.array(nodeName)),
-  /** The same for stopped members. */
+  /** The root or the hook that it lacks, if that is the reason. */
+  leftOutBecause: optional(text),
+  /** See `Order`. */
   stopped: optional(z.array(nodeName)),
-  /** The same for machines that only the inventory has. */
-  unlisted: optional(z.array(nodeName)),
-  /** The same for revoked machines, which are not in `departed`. */
-  revoked: optional(z.array(nodeName)),
-  /** Stopped members are receivers too, and all absent ones are waited for. */
   requiresAll: yes,
+  skipsOff: yes,
+  /** For a standing order: some of the selector's terms that no machine had at the time of the order. */
+  unmatched: optional(texts),
   contentId: optional(hex),
   totalBytes: optional(bytes),
   /** The file's size at the time of the order. It is shown until the file has been read. For images it is their size. */
@@ -105,8 +101,8 @@ export const shownOrder = z.object({
   rank: optional(time),
   /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
   isRanked: yes,
-  /** The paths that the release before this one had shared, and that this one does not. */
-  unshared: optional(texts),
+  /** The order has inherited its standing, so its timeout applies only until it is through. */
+  outlastsTimeout: yes,
   /** The release had worked on the initial members of a standing order. */
   hasStoodWell: yes,
   /** Set if the order is an image pull. */

@@ -4,6 +4,8 @@ import { sourceNamesOf } from '../../../../core/delivery/source-names.ts'
 import { DeliveredRecords } from '../../../../outputs/delivered.ts'
 import { differencesAt, type Depth } from '../../../../outputs/differences.ts'
 import type { Differences } from '../../../../outputs/differences.ts'
+import type { OutputRequest, Placing } from '../../../../outputs/placing.ts'
+import { isRescuing, RESCUED } from '../../../../outputs/rescue/rescue-terms.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
 import { CURRENT } from '../../../../outputs/release-links.ts'
 import { realPath } from '../../../../outputs/native-path.ts'
@@ -45,6 +47,11 @@ export async function lossOf(parts: ReceivingParts, record: InboundRecord, known
 
 export function differencesOf(parts: ReceivingParts, path: string, depth: Depth = 'names'): Promise<Differences | undefined> {
   return differencesAt(path, deliveredRecords(parts), depth)
+}
+
+/** The part of an output's request that has the machine's own files saved, unless the order gives them up. */
+export function rescuing({ login, realDataDirectory }: ReceivingParts, placing: Placing | undefined): Pick<OutputRequest, 'rescueRoots'> {
+  return isRescuing(placing) ? { rescueRoots: login?.rescueRoots ?? [join(realDataDirectory, RESCUED)] } : {}
 }
 
 /** The data plane's records of the files that deliveries have written. They are only read here. */

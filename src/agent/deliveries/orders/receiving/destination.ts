@@ -14,7 +14,7 @@ import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
 import { createParent } from '../../../../outputs/disk/new-entry.ts'
 import { trustedRealPath } from '../../../../outputs/disk/planted.ts'
 import { NOT_ORDERED, parentMode } from '../../../../outputs/disk/rights.ts'
-import { checkDestination } from '../../../../outputs/early-checks.ts'
+import { checkDestination, checkDiskIsThere } from '../../../../outputs/early-checks.ts'
 import { AGENTS_OWN, OutputFailure } from '../../../../outputs/failures.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { followLinks } from '../../../../outputs/phases/entry-steps.ts'
@@ -181,6 +181,13 @@ export async function checkCanBeWritten(path: string, isTree: boolean | undefine
   })
 }
 
+/** Errors: disk-not-mounted. */
+export async function checkMounted(path: string, placing: Placing | undefined): Promise<void> {
+  await checkDiskIsThere(path, placing).catch((error: unknown) => {
+    throw wordedFailure(error, path)
+  })
+}
+
 /** Returns a warning if the agent's umask keeps other users out of a directory that was made to hold the sources. */
 export async function closedParentWarning(parent: string): Promise<string | undefined> {
   const mode = parentMode({}, process.umask())
@@ -212,6 +219,7 @@ async function realDirectory(
   const parent = await realDirectory(dirname(path), realRoot, wish)
   if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
   const made = unlessOwn(join(parent, basename(path)), { ...wish, placing: undefined })
+  await checkMounted(made, wish.placing)
   await closing(Directory.openReal(parent), async (above) => {
     const mode = (await runInPool(parent, defaultModeOf(above.at('./')))) ?? parentMode(wish.placing ?? {}, process.umask())
     return createParent(above, basename(path), NOT_ORDERED, mode)

@@ -29,3 +29,24 @@ test('a check sees the owner and the mode that the file will get, from the order
   fs.chownSync(dest, 4322, 4322)
   assert.equal(await seenWith({}), '4322 640 new')
 })
+
+test("a check finds the destination's siblings beside the copy, except for files that it may derive from it", async (t) => {
+  const [dataDirectory, etc] = [temporaryDirectory(t), temporaryDirectory(t)]
+  const names = ['.env', 'conf', 'conf.d', 'conf.d/site', 'conf.db', 'types']
+  for (const name of names)
+    if (name === 'conf.d') fs.mkdirSync(join(etc, name))
+    else fs.writeFileSync(join(etc, name), name)
+  const run = (name: string, { path }: HookCall): Promise<unknown> => {
+    const seen = ['.env', 'conf', 'conf.d/site', 'types'].map((one) => fs.readFileSync(join(path, '..', one), 'utf8'))
+    fs.writeFileSync(`${path}.db`, 'derived')
+    return Promise.resolve({ name, output: seen.join() })
+  }
+  const parts = { dataDirectory, dataPlane: { content: () => Promise.resolve(undefined) }, hooks: { run } }
+  const content = { parts, placing: {}, record: { id: 'send-1' }, progress: { totalBytes: 3 }, pieces: () => [Buffer.from('new')] }
+  const { beforeHook } = await checkFile(content as unknown as OrderContent, 'test', join(etc, 'conf'), 'id')
+  assert.equal(beforeHook?.output, '.env,new,conf.d/site,types')
+  assert.deepEqual(
+    [fs.readdirSync(etc, { recursive: true, encoding: 'utf8' }).toSorted(), fs.readFileSync(join(etc, 'conf.db'), 'utf8')],
+    [names, 'conf.db'],
+  )
+})

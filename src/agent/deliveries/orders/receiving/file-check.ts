@@ -1,10 +1,11 @@
 /**
  * The hook `check`. It gets a copy of the new file with its final rights. The copy lies in a private folder below the data directory, so
- * that no service sees a file that fails.
+ * that no service sees a file that fails. Symlinks beside the copy lead to the destination's siblings, so relative includes work.
  */
-import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, symlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
+import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
 import { lookAt } from '../../../../outputs/disk/look.ts'
 import { createEntryInPool } from '../../../../outputs/disk/new-entry.ts'
 import { orderedRights, rightsFor } from '../../../../outputs/disk/rights.ts'
@@ -39,6 +40,7 @@ export async function checkFile(content: OrderContent, name: string, dest: strin
       if (isPolycastError(error)) throw error
       throw wordedFailure(errnoOf(error) === 'EPERM' ? notWritable(dest, NOT_TO_THEM, error) : error, path)
     })
+    await linkSiblings(dest, folder)
     const beforeHook = await hooks.run(name, { deliveryId: content.record.id, action: 'check', path, dest, contentId })
     const error = failureOfCheck(beforeHook, dest)
     return error === undefined ? { beforeHook } : { beforeHook, status: 'failed', error: serialiseError(error) }
@@ -51,7 +53,7 @@ async function writeCopy(content: OrderContent, contentId: string, path: string,
   const { placing, record } = content
   const totalBytes = content.progress.totalBytes!
   const { entry } = new Entries(totalBytes, undefined, record.attributes).at(0)
-  const ordered = await orderedRights(placing ?? {}, 0, dest)
+  const ordered = await orderedRights(placing, 0, dest)
   const terms = { rights: ordered, attributes: record.attributes, before: await deliveredRecords(content.parts).read(dest) }
   const found = await lookAt(nativePath(dest))
   const replaces = found?.kind === 'file' ? nativePath(dest) : undefined
@@ -62,6 +64,23 @@ async function writeCopy(content: OrderContent, contentId: string, path: string,
     for await (const piece of content.pieces(contentId, 0, totalBytes)) await handle.writeFile(piece)
     await finish()
   })
+}
+
+/**
+ * Files whose names begin with the destination's get no link. A check may write them, as postmap writes NAME.db, and must not change
+ * the ones in use. direct-hook.ts does the same in a host's shell.
+ */
+async function linkSiblings(dest: string, folder: string): Promise<void> {
+  const [directory, own] = [dirname(dest), basename(dest)]
+  // A directory that cannot be listed may still take the file. The check then gets the copy alone.
+  for (const bytes of await pooled.readdir(nativePath(directory), { encoding: 'buffer' }).catch(() => [])) {
+    const name = pathFromBytes(bytes)
+    if (name === own || name.startsWith('.polycast-')) continue
+    const sibling = nativePath(join(directory, name))
+    // A dangling symlink is no directory.
+    if (name.startsWith(own) && (await pooled.stat(sibling).catch(() => undefined))?.isDirectory() !== true) continue
+    await symlink(sibling, nativePath(join(folder, name))).catch(rethrow('write-dest', folder))
+  }
 }
 
 /** Removes the copies that a killed agent has left. */

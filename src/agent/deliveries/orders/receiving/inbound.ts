@@ -339,7 +339,7 @@ export class Inbounds {
   /** Refuses an order that is not authorised, or whose destination is impossible, before anything is fetched. */
   async #check({ id, terms: { isTree, orderTime, ...terms } }: Offer<InboundTerms>, origin: string): Promise<InboundTerms> {
     const { calls, guard, destRoots } = this.#parts
-    const within = guard?.check(wordsOf({ id, ...terms }, origin), terms.signed, calls.self)
+    const within = guard?.check(wordsOf({ id, ...terms }, origin), terms.signed, calls.self, terms.isStanding)
     if (terms.rank !== undefined && orderTime !== undefined && this.#ranks.observe(Math.max(terms.rank, orderTime))) terms.isRanked = true
     const hungDisk = hasDestination(terms) ? await hungDiskOf(destRoots, terms, terms.placing?.dryRun !== true) : undefined
     // The coordinator repeats the offer until the file system answers. So a waiting delivery holds nothing on this node.

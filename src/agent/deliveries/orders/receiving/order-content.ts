@@ -2,6 +2,7 @@
 import { dirname } from 'node:path'
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
+import { receivedPlacing } from '../allowed-hazards.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
 import { within } from '../../../base/waiting.ts'
@@ -11,11 +12,11 @@ import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { TransferHold, TransferResult } from '../../contents/transfers.ts'
 import type { UpdateFetch } from '../../contents/updates/update-fetch.ts'
 import type { FetchOptions, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
-import type { OutputRequest, PlacedFiles } from '../../../transfer/data-plane/output-request.ts'
+import type { OutputRequest, PlacedFiles, Placing } from '../../../transfer/data-plane/output-request.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
-import { differencesOf } from './audit.ts'
+import { differencesOf, rescuing } from './audit.ts'
 import { closedParentWarning, hungDiskOf, resolveWithin } from './destination.ts'
 import type { ReceivingParts } from './order-kind.ts'
 import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
@@ -85,8 +86,9 @@ export class OrderContent {
   }
 
   /** The order's placing, with the limits of its signer. */
-  get placing(): OutputRequest['placing'] {
-    const { placing, signed } = this.record
+  get placing(): Placing {
+    const { signed } = this.record
+    const placing = receivedPlacing(this.record)
     return isLimited(identityIn(signed) ?? {}) ? { ...placing, isUnprivileged: true } : placing
   }
 
@@ -122,7 +124,7 @@ export class OrderContent {
     const { calls, guard } = this.parts
     const { origin, signed, isPlacing } = this.record
     if (guard === undefined || signed === undefined || isPlacing === true) return
-    guard.check(wordsOf(this.record, origin.name), signed, calls.self)
+    guard.check(wordsOf(this.record, origin.name), signed, calls.self, this.record.isStanding)
     if (contentId === undefined || signed.content === undefined || signed.content === contentId) return
     const reason = `${origin.name} gives another content than the order names`
     throw fail('order-refused', { member: calls.selfName, reason, hint: `Find out what runs on ${origin.name}.` })
@@ -226,8 +228,7 @@ export class OrderContent {
     const { attributes, steps, createDirectories, path: dest = path } = this.record
     const holdsSources = attributes?.hasSeveralSources === true && steps?.isRelease !== true
     const warning = holdsSources || createDirectories ? await closedParentWarning(holdsSources ? dest : dirname(dest)) : undefined
-    const more = [...(this.parts.login?.warnings ?? []), ...(warning === undefined ? [] : [warning])]
-    return files === undefined || more.length === 0 ? files : { ...files, warnings: [...(files.warnings ?? []), ...more] }
+    return files === undefined || warning === undefined ? files : { ...files, warnings: [...(files.warnings ?? []), warning] }
   }
 
   /** Releases the content and its early stage. Call this only after the signal has aborted. */
@@ -249,10 +250,11 @@ export class OrderContent {
       overwrite: true,
       isRelease: steps?.isRelease === true,
       roots,
-      ...(steps?.program && { mayBeReserved: true }),
+      ...(steps?.program === undefined ? rescuing(this.parts, placing) : { mayBeReserved: true }),
       writer: this.parts.writer,
       ...(attributes === undefined ? {} : { attributes }),
-      ...(placing === undefined ? {} : { placing }),
+      placing,
+      ...this.parts.login?.lists,
     }
   }
 

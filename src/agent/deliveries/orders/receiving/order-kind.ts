@@ -1,7 +1,7 @@
 /** The kinds of order. They share the receiver's protocol, and differ only in what they fetch and in their final step. */
 import type { StepResult } from '../../../../core/delivery/receiver/receiver-types.ts'
 import type { Priority } from '../../../../core/lib/priority.ts'
-import type { LockOwner } from '../../../../outputs/placing.ts'
+import type { LockOwner, OutputRequest } from '../../../../outputs/placing.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { SteadyTime } from '../../../base/time/steady-time.ts'
@@ -44,9 +44,15 @@ export interface ReceivingParts {
   readonly writer: LockOwner
   /**
    * Set if the node serves a login over ssh, which may share a destination with other logins. These are told `writerName` while they wait.
-   * The `warnings` are about the command's destination, and go into its receipt.
+   * `lists` and `rescueRoots` go into each `OutputRequest`, and hold for the command's destination.
    */
-  readonly login?: { readonly writerName: string; readonly warnings: readonly string[] } | undefined
+  readonly login?:
+    | {
+        readonly writerName: string
+        readonly lists: Pick<OutputRequest, 'otherUsers' | 'keepsNoList'>
+        readonly rescueRoots: readonly string[]
+      }
+    | undefined
   readonly callTimeoutMs: number
   /** Set in a secured cluster. */
   readonly guard?: OrderGuard | undefined

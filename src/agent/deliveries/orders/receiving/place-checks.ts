@@ -1,12 +1,11 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
 import { basename, dirname, join, relative } from 'node:path'
-import { isOwn } from '../../../../core/delivery/lead.ts'
 import { placesOf } from '../../../../core/delivery/source-names.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, isWithin, namesIn } from '../../../../outputs/disk/directory.ts'
 import { lookAt, type Look } from '../../../../outputs/disk/look.ts'
 import { Mounts } from '../../../../outputs/mounts/mounts.ts'
-import { nativePath, realPath } from '../../../../outputs/native-path.ts'
+import { nativePath } from '../../../../outputs/native-path.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
 import { holdsReleases, RELEASES } from '../../../../outputs/release-links.ts'
 import { findStaying } from '../../../../outputs/removal.ts'
@@ -14,15 +13,18 @@ import { isExcluded } from '../../../../outputs/spared.ts'
 import { fail } from '../../../base/errors.ts'
 import { wordedFailure } from '../../../base/output-failure.ts'
 import type { ReleasePlace } from '../../releases/releases.ts'
+import { checkReleasePlace } from '../destinations/release-dest.ts'
 import type { InboundTerms } from '../ledger/ledger-records.ts'
-import { checkCanBeWritten } from './destination.ts'
+import { checkCanBeWritten, checkMounted } from './destination.ts'
 import type { ReceivingParts } from './order-kind.ts'
+import { checkOutsideSource, isInPlace, ownSourceOf } from './own-source.ts'
 
-/** Errors: hook-unknown, dest-has-releases, dest-not-writable, those of `checkCanBeWritten` and of `Releases.check`. */
+/** Errors: hook-unknown, disk-not-mounted, dest-has-releases, dest-not-writable, those of `checkCanBeWritten` and of `Releases.check`. */
 export async function checkPlace(
   parts: ReceivingParts,
   {
     id,
+    name: contentName,
     placing,
     attributes,
     steps: { hook, before, once, check, isRelease, isForced, undoes } = {},
@@ -30,6 +32,8 @@ export async function checkPlace(
   place: ReleasePlace,
   isTree: boolean | undefined,
 ): Promise<void> {
+  if (undoes === undefined) await checkMounted(place.path, placing)
+  await checkOutsideSource(parts, id, place.path, isTree)
   if (isRelease !== true) {
     // Beside releases, each of several sources is judged as if it were sent alone.
     const places = (await holdsReleases(place.path)) ? placesOf({ attributes, placing }, place.path) : [place.path]
@@ -41,37 +45,34 @@ export async function checkPlace(
   // An undo skips the remaining checks, because it may turn out to have nothing to do.
   if (undoes !== undefined) return
   for (const name of [hook, before, once, check]) if (name !== undefined) parts.hooks.check(name)
-  if (isRelease === true) await (await parts.releases()).check(place)
+  if (isRelease !== true) return
+  await checkReleasePlace(place.path, contentName, placing?.hasSlash === true)
+  await (await parts.releases()).check(place)
 }
 
-/** Refuses a delivery to the ordering node itself that would remove its source, or the files that were excluded from it. */
-async function checkSourceStays({ ledger, calls }: ReceivingParts, id: string, path: string, placing: Placing = {}): Promise<void> {
-  const order = ledger.orders.get(id)
-  if (order?.source.kind !== 'path' || !isOwn(order, calls.selfName) || (placing.delete !== true && placing.replace !== true)) return
-  const source = await realPath(order.source.path).catch(() => undefined)
+/** Refuses a delivery to the ordering node itself that would remove its source. */
+async function checkSourceStays(parts: ReceivingParts, id: string, path: string, placing: Placing = {}): Promise<void> {
+  const source = placing.delete === true || placing.replace === true ? await ownSourceOf(parts, id) : undefined
   if (source === undefined || !isWithin(path, source)) return
   const refusal = (reason: string): Error => fail('dest-not-writable', { path, reason, variant: 'own-source' })
-  const lost = await firstLost(source, path, placing, order.choice?.rules).catch((error: unknown) => {
+  if (source === path) {
+    const discards = placing.replace === true && placing.spare === undefined && parts.ledger.orders.get(id)?.choice?.rules !== undefined
+    if (discards && !(await isInPlace(parts, id, path))) throw refusal('it is the source, and replacing it would remove the excluded files')
+    return
+  }
+  const lost = await firstLost(source, path, placing).catch((error: unknown) => {
     throw wordedFailure(error, path)
   })
-  if (lost === undefined) return
-  if (source !== path) throw refusal(`the delivery would remove its own source, ${source}`)
-  throw refusal(`it is the source, and replacing it would remove the excluded files, such as ${lost}`)
+  if (lost !== undefined) throw refusal(`the delivery would remove its own source, ${source}`)
 }
 
-/** The first entry of a source that `delete` or `replace` would remove at `dest`, which is the source or lies above it. */
-async function firstLost(source: string, dest: string, placing: Placing, rules: readonly string[] = []): Promise<string | undefined> {
-  const excludes = (spare: readonly string[], path: string, { kind }: Pick<Look, 'kind'>): boolean =>
-    isExcluded({ spare }, relative(dest, path), kind === 'directory')
-  if (placing.replace === true) {
-    if (source !== dest) return source
-    return rules.length === 0 ? undefined : findIn(source, (path, found) => excludes(rules, path, found))
-  }
-  // `delete` spares excluded paths, and enters no other file system.
-  const { spare = [] } = placing
-  if (source === dest || excludes(spare, source, { kind: 'directory' })) return undefined
-  if (!isWithin(Mounts.read().above(source), dest)) return undefined
-  return findIn(source, (path, found) => found.kind !== 'directory' && !excludes(spare, path, found))
+/** The first entry of a source that `delete` or `replace` would remove at `dest`, which lies above it. */
+async function firstLost(source: string, dest: string, placing: Placing): Promise<string | undefined> {
+  const excludes = (path: string, { kind }: Pick<Look, 'kind'>): boolean => isExcluded(placing, relative(dest, path), kind === 'directory')
+  if (placing.replace === true && placing.spare === undefined) return source
+  // Excluded paths are spared, and the removal enters no other file system.
+  if (excludes(source, { kind: 'directory' }) || !isWithin(Mounts.read().above(source), dest)) return undefined
+  return findIn(source, (path, found) => found.kind !== 'directory' && !excludes(path, found))
 }
 
 function findIn(directory: string, isMeant: (path: string, found: Look) => boolean): Promise<string | undefined> {
@@ -91,5 +92,7 @@ async function checkNoReleases({ ledger }: ReceivingParts, path: string, placing
     ...[...ledger.received.written.inside(path)].map((written) => written.path),
   ].filter((one) => !hasSeveralSources || !isExcluded(placing, relative(path, one).split('/')[0]!, true))
   const endangered = removesOthers ? [...inside, ...(basename(path) === RELEASES ? [dirname(path)] : [])] : []
-  for (const one of new Set([path, ...endangered])) if (await holdsReleases(one)) throw fail('dest-has-releases', { path: one })
+  for (const one of new Set([path, ...endangered]))
+    if (await holdsReleases(one))
+      throw fail('dest-has-releases', { path: one, ...(one.startsWith(`${path}/`) && !hasSeveralSources && { variant: 'below' }) })
 }

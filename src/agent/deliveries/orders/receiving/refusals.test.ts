@@ -12,6 +12,9 @@ import { Bed, receiptOf } from '../testing/test-bed.ts'
 
 const TREE = makeTreeSample([{ kind: 'file', path: 'config', mode: 0o644, bytes: 0 }], { config: Buffer.from('v1') })
 
+/** A directory that goes to its own parent looks like a mistake. */
+const ABOVE = ['dest-ambiguous', 'delete-removes-most'] as const
+
 /** `n1` sends its directory own/build, which has the file `config`. The fake reads only files, so it is given the directory as one. */
 async function withDirectory(t: TestContext) {
   const bed = await Bed.open(t, ['n1', 'n2'])
@@ -37,11 +40,12 @@ test('the sender refuses to remove its own source, or the files that were exclud
   for (const dryRun of [false, true]) {
     for (const placing of [{ delete: true }, { replace: true }])
       assert.match(await outcomeAt('n1', { dest: 'own', placing, dryRun }), /^dest-not-writable.*would remove its own source/)
-    const replaced = await outcomeAt('n1', { dest: 'own/build', placing: { replace: true }, exclude, dryRun })
-    assert.match(replaced, /^dest-not-writable.*would remove the excluded files, such as .*build\/\.env/)
+    const discarding = { dest: 'own/build', placing: { replace: true, delete: true }, exclude, dryRun }
+    await assert.rejects(outcomeAt('n1', discarding), { code: 'excluded-removed' })
+    assert.equal(await outcomeAt('n1', { ...discarding, allow: ['excluded-removed'] }), 'done')
   }
   assert.equal(bed.node('n1').outputs, 0)
-  assert.equal(await outcomeAt('n1', { dest: 'own', dryRun: true }), 'done')
+  assert.equal(await outcomeAt('n1', { dest: 'own', dryRun: true, allow: ABOVE }), 'done')
   assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { delete: true }, exclude, dryRun: true }), 'done')
 })
 
@@ -49,7 +53,7 @@ test('the sender delivers to itself if the rules spare its source, or exclude no
   const { bed, outcomeAt } = await withDirectory(t)
   await writeFile(join(bed.directory, 'n1/files/own/build/config'), 'v1')
   const above = (rule: string): Promise<string> =>
-    outcomeAt('n1', { dest: 'own', placing: { delete: true }, exclude: [rule], dryRun: true })
+    outcomeAt('n1', { dest: 'own', placing: { delete: true }, exclude: [rule], dryRun: true, allow: ABOVE })
   for (const rule of ['/build', 'build/', 'build/*']) assert.equal(await above(rule), 'done', rule)
   assert.match(await above('*.log'), /would remove its own source/)
   assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { replace: true }, exclude: ['*.log'], dryRun: true }), 'done')
@@ -79,6 +83,8 @@ test('a dry run refuses a shared file that neither the release nor the member ha
   const shared = join(bed.directory, 'n2/files/shop/shared')
   await mkdir(shared, { recursive: true })
   await writeFile(join(shared, '.env'), '')
+  assert.match(await outcomeAt('n2', order), /^shared-from-source.*shop\/shared\/config/)
+  await writeFile(join(shared, 'config'), '')
   assert.equal(await outcomeAt('n2', order), 'done')
 })
 

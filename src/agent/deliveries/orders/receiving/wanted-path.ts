@@ -29,5 +29,5 @@ export function checkedPath(roots: readonly string[], request: WantedPlace): str
 
 /** The warning about a directory of `--mkdir` that other users cannot enter. */
 export function closedParentText(parent: string, mode: number): string {
-  return `${parent} has the permissions 0${mode.toString(8)}, as the agent's umask asks, so other users cannot reach the files in it.`
+  return `${parent} has the permissions 0${mode.toString(8)}, as the umask asks, so other users cannot reach the files in it.`
 }

@@ -101,7 +101,7 @@ test('a plain delivery to a destination of releases is refused, unless it is for
   await told(await site.release('ci', 'v1'))
   const order = { source: await bed.file('f', Buffer.from('f')), selector: 'role=web' }
   const refused = receiptOf(await bed.send('ci', { ...order, dest: 'srv' }), 'web1').error
-  assert.deepEqual([refused?.code, /--release.*--force/.test(refused?.advice ?? '')], ['dest-has-releases', true])
+  assert.deepEqual([refused?.code, /--release.*--allow dest-has-releases/.test(refused?.advice ?? '')], ['dest-has-releases', true])
   assert.equal(receiptOf(await bed.send('ci', { ...order, dest: 'srv', force: true }), 'web1').error?.code, 'dest-exists-as-directory')
   assert.equal((await bed.send('ci', { ...order, dest: 'srv/notes' })).state, 'done')
 })

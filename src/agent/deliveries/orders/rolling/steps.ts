@@ -2,13 +2,14 @@
 import { posix } from 'node:path'
 import { z } from 'zod'
 import type { Rollout } from '../../../../core/delivery/order.ts'
+import { isAmong, withEarlier } from '../../../../core/delivery/destination/shared-names.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
 import { fail } from '../../../base/errors.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 import { parseWindow } from './switch-window.ts'
 
 const MAX_BATCHES = 100
-const MAX_SHARED = 256
+export const MAX_SHARED = 256
 /** The most image names in one delivery. Each offer and each copy of the order lists them all. */
 export const MAX_SENT_IMAGES = 256
 
@@ -37,6 +38,7 @@ const programFields = {
 }
 const programStep = z.object(programFields)
 
+const givenPaths = z.array(text.min(1).max(4096)).max(1024).readonly()
 const engine = z.enum(['docker', 'podman', 'containerd', 'k3s'])
 
 /** The steps as a client requests them. These are fields of its order. */
@@ -52,13 +54,13 @@ export const stepWishes = {
   check: optional(name.describe('a hook that tests a copy of a single file; its failure keeps the old file in place')),
   hookOutput: optional(z.boolean().describe('events of progress carry the output of hooks while they run')),
   shared: optional(
-    z
-      .array(text.min(1).max(4096))
-      .max(1024)
-      .readonly()
-      .describe('paths in a release that become links to `dest`/shared; a slash at the end marks a directory'),
+    givenPaths.describe('paths in a release that become links to `dest`/shared, also in later ones; a slash at the end marks a directory'),
   ),
-  force: optional(z.boolean().describe('write a plain delivery even to a destination that holds releases')),
+  noShared: optional(givenPaths.describe('paths that are not shared any more; their files stay in `dest`/shared')),
+  noHook: optional(z.boolean().describe('no `hook` is meant, although the last release had one')),
+  noBefore: optional(z.boolean().describe('no `before` is meant, although the last release had one')),
+  noCheck: optional(z.boolean().describe('no `check` is meant, although the standing order has one')),
+  force: optional(z.boolean().describe('the same as dest-has-releases in `allow`')),
   batch: optional(text.max(1024).describe('sizes of the batches in which members switch, such as 1,10%,100%; the last one repeats')),
   maxFailed: optional(text.max(16).describe('with more failed members than this number or share, no further batch begins; 0 by default')),
   skipAbsent: optional(z.boolean().describe('with `batch`: members that are off do not count as failed, and get it when they return')),
@@ -126,6 +128,7 @@ export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; r
   if (wanted !== undefined && load === undefined) throw fail('usage', { reason: '--engine needs --load.' })
   if ((before !== undefined || shared.length > 0) && release !== true)
     throw fail('usage', { reason: '--before and --shared are for a release: add --release.' })
+  checkNegations(wishes)
   if (once !== undefined && release !== true) throw fail('usage', { reason: '--once is for a release: add --release.' })
   if (check !== undefined && (release === true || wishes.asImage !== undefined)) throw fail('usage', { reason: CHECKS_A_FILE })
   if (maxFailed !== undefined && (batch ?? once) === undefined)
@@ -167,14 +170,22 @@ export function isSharedPath(path: string): boolean {
 }
 
 /** The paths sorted and in their shortest form. A path inside another is shared already, and is left out. Errors: usage. */
-function sharedPaths(given: readonly string[]): string[] {
-  const paths = [...new Set(given.map((path) => posix.normalize(path)))].toSorted()
+export function sharedPaths(given: readonly string[], flag: string = '--shared'): string[] {
+  const paths = [...new Set(given.map((path) => posix.normalize(path)))]
   const wrong = paths.find((path) => !isSharedPath(path))
   if (wrong !== undefined)
-    throw fail('usage', { reason: `--shared ${wrong.slice(0, 200)} is not a path inside the release, such as .env or storage/logs/.` })
+    throw fail('usage', { reason: `${flag} ${wrong.slice(0, 200)} is not a path inside the release, such as .env or storage/logs/.` })
   if (paths.length > MAX_SHARED) throw fail('usage', { reason: `A release can have up to ${MAX_SHARED} shared paths.` })
-  const distinct = paths.filter((path) => !paths.includes(`${path}/`))
-  return distinct.filter((path) => !distinct.some((other) => other !== path && path.startsWith(posix.join(other, '/'))))
+  return withEarlier(paths, [])
+}
+
+/** Errors: usage. */
+function checkNegations({ release, shared = [], noShared = [], hook, noHook, before, noBefore, check, noCheck }: StepWishes): void {
+  if (noShared.length > 0 && release !== true) throw fail('usage', { reason: '--no-shared is for a release: add --release.' })
+  const path = sharedPaths(noShared, '--no-shared').find((one) => isAmong(sharedPaths(shared), one))
+  if (path !== undefined) throw fail('usage', { reason: `--no-shared ${path} contradicts --shared. Leave out one of the two.` })
+  const flag = hook && noHook ? 'then' : before && noBefore ? 'before' : check && noCheck ? 'check' : undefined
+  if (flag !== undefined) throw fail('usage', { reason: `--no-${flag} contradicts --${flag}. Leave out one of the two.` })
 }
 
 /** A rollout that has not begun. Errors: usage. */

@@ -7,19 +7,18 @@ import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { SupplyLine } from './supply-line.ts'
 import { outboundAddress } from '../../../../core/lib/outbound-address.ts'
 
-interface Parts extends Pick<Node, 'calls' | 'time'> {
+interface Parts extends Pick<Node, 'calls' | 'time' | 'isTemporary'> {
   readonly graceMs: number
 }
 
 export function coordinatorOptions(
-  { calls, time, graceMs }: Parts,
+  { calls, time, graceMs, isTemporary }: Parts,
   order: OrderRecord,
   supply: SupplyLine,
   isNew: boolean,
 ): CoordinatorOptions {
   const selector = parseSelector(order.selector)
   const named = new Set(namesOf(selector))
-  const usesInventory = order.requiresAll === true || order.rollout?.skipsAbsent === true
   return {
     order,
     isNew,
@@ -32,7 +31,7 @@ export function coordinatorOptions(
       get(name) {
         const member = calls.member(name)
         // The inventory has added this machine, which has been off for longer than gossip remembers.
-        if (member === undefined && usesInventory && !named.has(name)) return { status: 'dead', address: outboundAddress(name) }
+        if (member === undefined && !named.has(name)) return { status: 'dead', address: outboundAddress(name) }
         return (
           member && {
             status: member.status,
@@ -47,6 +46,8 @@ export function coordinatorOptions(
       live: () => calls.live().map(({ name }) => name),
       isSelected: (name) =>
         name !== order.leftOut && isReceiver(selector, calls.member(name)!, order.lead?.origin ?? calls.selfName, order.here),
+      // Over ssh, the operator has listed every host.
+      isNamed: (name) => named.has(name) || isTemporary === true,
       goneForMs: (name) => (named.has(name) || order.requiresAll === true ? 0 : calls.goneForMs(name)),
     },
     supply: {

@@ -1,4 +1,5 @@
 /** Turns an order to send the images of an archive into one for the content that describes them. */
+import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { someNames } from '../../../../core/lib/quantities.ts'
 import { fail } from '../../../base/errors.ts'
 import { withoutHeaders, type SourceName } from '../../contents/source-name.ts'
@@ -9,7 +10,7 @@ import type { SendOrder } from '../order-requests.ts'
 import type { SentImage } from '../rolling/steps.ts'
 
 interface PackedOrder {
-  readonly source: SourceName
+  readonly source: Extract<SourceName, { kind: 'id' }>
   readonly images: readonly SentImage[]
   readonly fields: Pick<OrderRecord, 'name' | 'archive' | 'expectedBytes'>
 }
@@ -23,14 +24,20 @@ export function checkImageOrder(order: SendOrder): void {
   if (wrong !== undefined) throw fail('usage', { reason: `An order for images cannot have the field ${wrong}.` })
 }
 
-/** Errors: usage, those of `ImageSends.pack`. */
+/** Errors: usage, image-unreachable, image-unfit, those of `ImageSends.pack`. */
 export async function packImages(
   parts: { readonly images: () => Promise<ImageKind> },
   source: SourceName,
-  { asImage: { name, pick, load } = {} }: SendOrder,
+  order: SendOrder,
   signal: AbortSignal,
 ): Promise<PackedOrder> {
-  const { contentId, images, bytes, artifacts, ...packed } = await (await parts.images()).sends.pack({ source, name, pick }, signal)
+  const { name, pick, load } = order.asImage ?? {}
+  const { contentId, images, bytes, artifacts, edited, ...packed } = await (await parts.images()).sends.pack({ source, name, pick }, signal)
+  if (edited !== undefined && !allows(order, 'image-unfit'))
+    throw fail('image-unfit', { reason: edited.replace(/\.$/, ''), variant: 'edited' })
+  // podman names its own builds like this.
+  const local = load === undefined ? images.find((image) => image.name.startsWith('localhost/')) : undefined
+  if (local !== undefined && !allows(order, 'image-unreachable')) throw fail('image-unreachable', { name: local.name })
   const isPartlyLoaded = load !== undefined && artifacts.length > 0 && artifacts.length < images.length
   const warnings = [...packed.warnings, ...(isPartlyLoaded ? [`Not loaded, because they are not images: ${someNames(artifacts)}.`] : [])]
   const untagged = load && images.find((image) => image.name.includes('@'))

@@ -1,6 +1,7 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
 import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { fail } from '../../../base/errors.ts'
 import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../base/source-choice.ts'
 import type { RecordedSource, SourceName } from '../../contents/source-name.ts'
@@ -8,17 +9,19 @@ import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { FileAttributes } from '../../../../outputs/placing.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { ChoiceWishes } from '../order-requests.ts'
+import type { RuledOrder } from './rule-checks.ts'
 
 /**
  * Undefined if all of the source is delivered as it is. `secretsIn` is the data directory of a secured node.
- * Errors: usage, rules-unusable, path-not-readable.
+ * Errors: usage, exclusion-misread, rules-unusable, path-not-readable.
  */
 export async function choiceOf(
-  { exclude: given = [], sources, copyLinks = false, allowEmpty = false, uploaded }: ChoiceWishes & { readonly uploaded?: object },
+  order: ChoiceWishes & RuledOrder & { readonly uploaded?: object },
   source: SourceName,
   isTree: boolean | undefined,
   secretsIn: string | undefined,
 ): Promise<SourceChoice | undefined> {
+  const { exclude: given = [], sources, copyLinks = false, allowEmpty = false, uploaded } = order
   const exclude = given.map(anchored)
   // The client has applied the rules. The receivers still need them, to spare the excluded paths.
   if (source.kind === 'id' && uploaded !== undefined)
@@ -34,6 +37,7 @@ export async function choiceOf(
   // Sources from several directories share no ignore file.
   const isInOne = sources?.every((one) => basename(one) === one) !== false
   const rules = source.kind === 'path' && isInOne ? await rulesFor(source.path, exclude) : exclude
+  if (rules.length > 0) await (await import('./rule-checks.ts')).checkRules(rules, source.kind === 'path' ? source.path : undefined, order)
   const choice: SourceChoice = {
     ...(rules.length === 0 ? {} : { rules }),
     ...(sources && { sources }),
@@ -62,13 +66,16 @@ export function isSameHubChoice({ include, exclude }: HubAccess = {}, source?: R
 }
 
 /**
- * The placing with the rules for paths that receivers never remove: the source's own, then the order's. A release and a replaced directory
- * are written anew, so they have nothing to spare.
+ * The placing with the rules for paths that receivers never remove: the source's own, then the order's. A release is written anew, so it
+ * has nothing to spare. `replace` together with `delete` discards the excluded paths. Errors: excluded-removed.
  */
 export function sparing(
   { placing, choice, steps }: Pick<OrderRecord, 'placing' | 'choice' | 'steps'>,
   sourceRules: readonly string[] = [],
 ): Pick<OrderRecord, 'placing'> {
   const spare = [...sourceRules, ...(choice?.rules ?? [])]
-  return spare.length === 0 || steps?.isRelease === true || placing?.replace === true ? {} : { placing: { ...placing, spare } }
+  if (spare.length === 0 || steps?.isRelease === true) return {}
+  if (placing?.replace !== true || placing.delete !== true) return { placing: { ...placing, spare } }
+  if (allows(placing, 'excluded-removed')) return {}
+  throw fail('excluded-removed', {})
 }

@@ -5,11 +5,12 @@
 import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { isOwn } from '../../../../core/delivery/lead.ts'
-import { someNames } from '../../../../core/lib/quantities.ts'
 import { fail } from '../../../base/errors.ts'
+import type { SourceChoice } from '../../../base/source-choice.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
+import { allowingWriters } from '../../../transfer/sources/open-sources.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { OpenedTerms, OrderRecord } from '../ledger/ledger-records.ts'
@@ -52,19 +53,19 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const isDryRun = order.placing?.dryRun === true
   // A caller that watches the path gives the next order itself, so this one does not wait for a writer.
   const checked = given?.checkedAt === undefined ? undefined : { orderedAt: given.checkedAt, deadline: -Infinity }
-  const found = await ticketSupplier.open(source, {
+  const opened = await ticketSupplier.open(source, {
     name: isNamed ? order.name : undefined,
     placing: order.placing,
-    choice: order.choice,
+    choice: choiceFor(order, calls),
     priority: order.priority,
-    freshness: { ...freshness, ...(given && { since: given.since }) },
+    allow: (checked === undefined ? order.placing : allowingWriters(order.placing))?.allow,
+    freshness: { ...freshness, isForDelivery: true, ...(given && { since: given.since }) },
     again: given === undefined ? readingAgain(order) : checked,
     isKept: given?.isKept === true && !isDryRun,
     // An undo may bring an earlier release to members that no longer have its folder.
     isReplaceable: order.steps?.isRelease !== true,
     signal,
   })
-  const opened = withOlderWarning(found, order, calls)
   const supply = isDryRun ? await (await import('./dry-run.ts')).fingerprintSupply(parts, opened, signal) : opened
   const terms: OpenedTerms = { name: isNamed ? order.name : opened.ticket.name, ...sparing(order, opened.rules) }
   const whole = { ...order, ...terms }
@@ -79,16 +80,11 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   throw fail('cancelled', { reason: 'the source gave a file name or ignore rules that the signed order does not cover; send it again' })
 }
 
-/** Members before 0.6.0 take several sources for their directory. They still get the order, since their files come out right. */
-function withOlderWarning(supply: Supply, { attributes, steps, members }: OrderRecord, calls: Calls): Supply {
-  if (attributes?.hasSeveralSources !== true || steps?.isRelease === true) return supply
-  const older = Object.keys(members).filter((name) => calls.isLive(name) && !calls.supports(name, 'several-sources'))
-  if (older.length === 0) return supply
-  const danger = 'Older agents may change the mode, owner and time of the directory that gets several sources'
-  return {
-    ...supply,
-    warnings: [`${danger}: ${someNames(older)}. Upgrade them, or send each source by itself.`, ...(supply.warnings ?? [])],
-  }
+/** Agents of 0.6.0 would let an empty directory remove their files. */
+function choiceFor({ choice, source, isTree, members }: OrderRecord, calls: Calls): SourceChoice | undefined {
+  if (source.kind !== 'path' || isTree !== true || choice?.allowsEmpty === true) return choice
+  const hasOlder = Object.keys(members).some((name) => calls.isLive(name) && !calls.supports(name, 'plan-hazards'))
+  return hasOlder ? { ...choice, refusesEmpty: true } : choice
 }
 
 /** The name that an order has until its source answers. */

@@ -15,8 +15,6 @@ export function checkMaxDelete({ placing: { maxDelete } = {}, release }: SendOrd
 
 /** `isTree` is undefined while the source is not known. Errors: usage. */
 export function checkPlacing({ delete: deletes = false, replace = false }: Placing = {}, isTree: boolean | undefined): void {
-  if (deletes && replace)
-    throw fail('usage', { reason: '--delete cannot be combined with --replace, which already removes all other files.' })
   if (isTree === false && (deletes || replace))
     throw fail('usage', {
       reason: `--${deletes ? 'delete' : 'replace'} is for directories, and the source is a file.`,

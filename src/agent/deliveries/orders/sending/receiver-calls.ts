@@ -1,7 +1,7 @@
 /** Puts the calls of a coordinator on the wire. docs/specs/03-deliveries.md §2. */
 import type { Call, CallResult } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { toldLead } from '../../../../core/delivery/lead.ts'
-import { givenAtOf } from '../../../../core/delivery/order.ts'
+import { givenAtOf, hasTimeout } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import { offerCallOf } from '../../../cluster/calls/compat/unnumbered-orders.ts'
@@ -90,7 +90,10 @@ async function askReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, 
         // certificate allows those tags.
         const options = { timeoutMs, signal, ...(parts.guard && { allowedTags: selectedTagsOf(order) }) }
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
-        const isOutdated = calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature))
+        // An older member would give the directory that gets several sources the mode, owner and time of the directory that holds them.
+        const isGathered = order.attributes?.hasSeveralSources === true && order.steps?.isRelease !== true
+        const features = [...featuresOf(order), ...(isGathered ? (['several-sources'] as const) : [])]
+        const isOutdated = calls.isLive(call.member) && !features.every((feature) => calls.supports(call.member, feature))
         if (isOutdated) throw order.steps?.program ? fail('upgrade-refused', { variant: 'too-old' }) : fail('member-outdated', callee)
         const send = (ticket: Ticket): Promise<CallResult> =>
           calls.call(callee, { ...DELIVERY_OFFER, name: offerCallOf(flagsOf(order)) }, withNeeds({ ...offer, ticket }), options)
@@ -149,7 +152,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     ...(order.standing === undefined ? {} : { isStanding: true }),
     ...(order.standing === 'through' && { isThrough: true }),
     order: { series, number, ageMs: Math.max(0, ageMs) },
-    ...(order.timeoutMs === 0 ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
+    ...(!hasTimeout(order) ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
     ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
     ...(order.priority && { priority: order.priority }),
     ...(order.isUncompressed === true && { isUncompressed: true }),

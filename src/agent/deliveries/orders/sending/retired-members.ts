@@ -20,7 +20,7 @@ export async function watchRetirements(
   signal: AbortSignal,
   onRetired: (name: string) => void,
 ): Promise<void> {
-  while (order.rollout?.skipsAbsent === true && order.standing !== 'through' && !signal.aborted) {
+  while (order.rollout !== undefined && order.standing !== 'through' && !signal.aborted) {
     // An inventory that cannot be read now is read again in the next round.
     if (Object.values(order.members).some((receipt) => receipt !== null && isAbsent(receipt)))
       for (const name of await inventory.retired().catch(() => [])) if (Object.hasOwn(order.members, name)) onRetired(name)

@@ -20,7 +20,7 @@ import type { OpenSource } from './order-opening.ts'
 import { SentDelivery } from './sent-delivery.ts'
 import type { SentDeliveryParts } from './sent-delivery.ts'
 import { infoOf } from '../receivers.ts'
-import type { SourceName } from '../../contents/source-name.ts'
+import { loggable, type SourceName } from '../../contents/source-name.ts'
 import type { Supply } from './ticket-supplier.ts'
 import type { ConfirmResult, ReadyResult, ReceiptParams } from '../delivery-messages.ts'
 
@@ -67,6 +67,11 @@ interface Parts
 /** Deliveries ordered here that may run at the same time. */
 const MAX_RUNNING = 1_000
 const NO_COPY = 'No other node has a copy of this order yet, so it cannot fail over.'
+
+/** The reason for refusing another order with a delivery's id. */
+export function takenText({ id, source, selector }: DeliveryInfo): string {
+  return `the id ${id} belongs to another delivery, of ${loggable(source)} to ${selector}`
+}
 
 export class SentDeliveries {
   /** The deliveries of all nodes. */
@@ -198,25 +203,24 @@ export class SentDeliveries {
       throw fail('overloaded', { reason: `${this.#running.size} deliveries run already` })
   }
 
-  /** Records a new order and starts it. Resolves when two nodes have it, or no other one answers. Errors: delivery-moved, by `isSame`. */
+  /** Records a new order and starts it. Resolves when two nodes have it, or no other one answers. Errors: delivery-moved, bad-request. */
   begin(given: OrderRecord, beginning: Beginning): Promise<SentDelivery> {
     const { id } = given
-    if (isMadeId(id)) return this.#begin(given, beginning, false)
+    if (isMadeId(id)) return this.#begin(given, beginning)
     return this.#idLocks.holding(id, beginning.abort.signal, async () => {
       const other = await this.cluster.find(id).catch(() => undefined) // If no replica answers, the id counts as free.
-      if (other !== undefined && beginning.isSame?.(other) === true)
-        throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })
-      return this.#begin(given, beginning, other !== undefined)
+      if (other === undefined) return this.#begin(given, beginning)
+      if (beginning.isSame?.(other) !== true) throw fail('bad-request', { reason: takenText(other) })
+      throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })
     })
   }
 
-  /** With `isTaken`, another order in the cluster has the same id. */
-  async #begin(given: OrderRecord, { source, supply, abort, signer }: Beginning, isTaken: boolean): Promise<SentDelivery> {
+  async #begin(given: OrderRecord, { source, supply, abort, signer }: Beginning): Promise<SentDelivery> {
     const { guard } = this.#parts
     if (signer !== undefined) given.orderedBy = signer.identity.name
     const { id } = given
     // A dry run has no copies, because nobody needs to finish it.
-    const record = isTaken || given.placing?.dryRun === true ? given : await this.cluster.leadership.lead(given)
+    const record = given.placing?.dryRun === true ? given : await this.cluster.leadership.lead(given)
     if (this.#parts.closing.aborted) throw fail('shutting-down', {})
     if (abort.signal.aborted) throw fail('cancelled', { reason: 'before it was recorded' })
     if (signer !== undefined && guard !== undefined)
@@ -235,9 +239,7 @@ export class SentDeliveries {
       void delivery.giveUp(asPolycastError(error))
       throw error
     }
-    const taken = `Another delivery in the cluster has the id ${id}. This one is known only to this node, and cannot fail over.`
-    if (isTaken) delivery.handle({ type: 'notice', notice: taken })
-    else if ((await copied).by.length < 2 && (record.lead?.voters.length ?? 0) > 1) delivery.handle({ type: 'notice', notice: NO_COPY })
+    if ((await copied).by.length < 2 && (record.lead?.voters.length ?? 0) > 1) delivery.handle({ type: 'notice', notice: NO_COPY })
     return delivery
   }
 

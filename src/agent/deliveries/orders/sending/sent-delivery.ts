@@ -18,7 +18,7 @@ import type { LeadershipDriver } from '../failover/leadership-driver.ts'
 import type { WatchedDelivery } from '../failover/watched-delivery.ts'
 import type { LedgerRecord, OrderRecord } from '../ledger/ledger-records.ts'
 import { validityOf } from '../order-words.ts'
-import { infoOf, lastEventOf, progressOf, shownRollout, shownTotal, tellSoFar } from '../receivers.ts'
+import { infoOf, isOnlyOwed, lastEventOf, progressOf, shownRollout, shownTotal, tellSoFar } from '../receivers.ts'
 import type { WatchedTransfer, YieldWatch, YieldWatches } from '../yield-watches.ts'
 import { coordinatorOptions } from './coordinator-options.ts'
 import { explainDelivery, openingNotice } from './delivery-waits.ts'
@@ -32,6 +32,7 @@ import { SupplyLine } from './supply-line.ts'
 import type { SupplyLineParts } from './supply-line.ts'
 
 export interface SentDeliveryParts extends ReceiverCallParts, SupplyLineParts, RetirementParts {
+  readonly isTemporary: boolean
   readonly leadership: Pick<LeadershipDriver, 'flush' | 'decide' | 'doubt'>
   /** Ends the standing orders that this one replaces. Returns a warning about any that could not be ended. */
   readonly endReplaced: (order: OrderRecord) => Promise<string | undefined>
@@ -136,8 +137,9 @@ export class SentDelivery {
     const progress = (name: string) => this.#coordinator.progressOf(name)
     if (this.#watched !== undefined) return this.#watched.info()
     const info = { ...infoOf(this.order, progress, this.#supply.sentBytes), ...this.#shownNotice, ...this.#yields.shown, ...this.validity }
-    const isWaiting = info.state === 'running' && this.#coordinator.lacksTrials
-    return isWaiting ? { ...info, error: serialiseError(fail('delivery-waiting', { id: this.id })) } : info
+    if (info.state !== 'running' || !this.#coordinator.lacksTrials) return info
+    const waiting = serialiseError(fail('delivery-waiting', { id: this.id }))
+    return isOnlyOwed(info) ? { ...info, notice: waiting.message } : { ...info, error: waiting }
   }
 
   /** Whether members that join later get a standing order. */
@@ -408,7 +410,7 @@ export class SentDelivery {
   }
 
   #tellLast(delivery: DeliveryInfo): void {
-    const last = lastEventOf(delivery)
+    const last = lastEventOf(delivery, this.#coordinator.lacksTrials)
     if (last !== undefined) this.#followers.tell(last)
   }
 
@@ -422,7 +424,9 @@ export class SentDelivery {
   #lastEvent(delivery: DeliveryInfo): DeliveryEvent | undefined {
     const { phase } = this.#coordinator
     if (phase === 'closed') return { event: 'error', error: serialiseError(fail('shutting-down', {})), delivery }
-    return phase === 'stopping' || phase === 'telling' || phase === 'correcting' ? undefined : lastEventOf(delivery)
+    return phase === 'stopping' || phase === 'telling' || phase === 'correcting'
+      ? undefined
+      : lastEventOf(delivery, this.#coordinator.lacksTrials)
   }
 
   get #shownNotice(): { notice?: string } {

@@ -12,6 +12,7 @@ import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { Provider } from '../../contents/provider-follower.ts'
 import { findProvider, type ProviderOptions, type ProviderParts } from '../../contents/providers.ts'
 import type { ReadingAgain, Sealed } from '../../contents/content-publisher.ts'
+import { allowingWriters } from '../../../transfer/sources/open-sources.ts'
 import { loggable } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
@@ -123,7 +124,8 @@ export class TicketSupplier {
    */
   async #openAgain(order: OrderRecord, source: SourceName, how: Pick<ProviderOptions, 'avoid' | 'signal'>): Promise<Supply> {
     const { contentId, name, placing, choice, priority } = order
-    const options = { ...how, name, placing, choice, priority }
+    // The first reading has dealt with writers. This one takes a changed source only if it is finished, or gives the same content.
+    const options = { ...how, ...allowingWriters(placing), name, placing, choice, priority }
     const isStandby = !isOwn(order, this.#parts.calls.selfName)
     // The holders know a standby neither as a receiver nor as the origin, so it has to ask with `isForSource`.
     const byId = { ...options, isForSource: (isStandby || order.returnsTo !== undefined) && contentId !== undefined }

@@ -13,7 +13,7 @@ interface Secured {
   readonly trust: TrustFixture
   /** Nodes that take orders from every member. */
   readonly open: Set<string>
-  readonly signer: (owner: Omit<Identity, 'serial'>) => OrderSigner
+  readonly signer: (owner: Omit<Identity, 'serial'>, lifetimeMs?: number) => OrderSigner
 }
 
 export async function secured(t: TestContext, nodes: Record<string, Record<string, string>>): Promise<Secured> {
@@ -26,11 +26,11 @@ export async function secured(t: TestContext, nodes: Record<string, Record<strin
     if (tags['role'] === 'seed') bed.cluster.seedRoles.add(name)
     await bed.start(name, tags)
   }
-  const signer = (owner: Omit<Identity, 'serial'>): OrderSigner => {
-    const credential = readAccessToken(trust.token(owner))!
+  const signer = (owner: Omit<Identity, 'serial'>, lifetimeMs?: number): OrderSigner => {
+    const credential = readAccessToken(trust.token(owner, lifetimeMs))!
     return { ...credential, identity: identityOf(credential.certificate)! }
   }
   return { bed, trust, open, signer }
 }
 
-export const WEB_AND_DB = { seed1: {}, web1: { role: 'web' }, web2: { role: 'web' }, db1: { role: 'db' } }
+export const WEB_AND_DB = { seed1: { role: 'seed' }, web1: { role: 'web' }, web2: { role: 'web' }, db1: { role: 'db' } }

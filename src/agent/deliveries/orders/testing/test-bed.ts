@@ -41,7 +41,10 @@ export async function openTestNode(
     { ...place, defaultPriority: () => fake.defaultPriority, ...given },
     { images: noImages, ...options },
   )
-  return Object.assign(deliveries, services.node, { ...services, pins: services.contents.pins })
+  // Most tests have one node send and the others receive, although all have the same tag. `orders.send` takes an order as it is.
+  const send: Deliveries['send'] = (order, ...rest) =>
+    deliveries.orders.send({ here: order.selector.split(',').includes(`name=${services.node.calls.selfName}`), ...order }, ...rest)
+  return Object.assign(deliveries, services.node, { ...services, pins: services.contents.pins, send })
 }
 
 /** A cluster with a delivery service on each node, cleaned up at the end of the test. */

@@ -30,7 +30,7 @@ async function setUp(t: TestContext) {
   const begin = async (path: string, hasTimes = false) => {
     const source = await UploadSource.open(path, { hasTimes, signal: t.signal })
     const manifest = await source.manifest()
-    const { id } = uploads.begin({ ...REQUEST, totalBytes: source.totalBytes }, undefined)
+    const { id } = await uploads.begin({ ...REQUEST, totalBytes: source.totalBytes }, undefined)
     const plan = (await uploads.setManifest(id, undefined, bodyOf(encodeManifest(manifest)))).plan!
     const windows = new UploadWindows(manifest, plan)
     /** Sends so many windows, and returns the bytes of their missing chunks. */
@@ -129,18 +129,18 @@ test('a file that changes after it was cut is named', async (t) => {
 test('an upload is refused at its beginning for its size, its destination or its order, and belongs to its token', async (t) => {
   const { uploads } = await setUp(t)
   const ci = signerOf('ci', ['app'])
-  const begin = (order: object, request: object = {}): string =>
-    uploads.begin({ ...REQUEST, order: { ...REQUEST.order, ...order }, ...request }, ci).id
-  assert.throws(() => begin({}, { totalBytes: 2 ** 30 }), { code: 'upload-too-large' })
-  assert.throws(() => begin({}, { files: 101 }), { code: 'too-many-files' })
-  assert.throws(() => begin({ selector: 'role=none' }), { code: 'selector-empty' })
-  assert.throws(() => begin({ placing: { delete: true } }), { code: 'usage' })
-  for (const dest of ['apple', 'app/../etc', '/etc/']) assert.throws(() => begin({ dest }), { code: 'dest-outside-root' })
-  const [id] = ['', 'app/', '/srv/app/x'].map((dest) => begin({ dest }))
+  const begin = (order: object, request: object = {}): Promise<string> =>
+    uploads.begin({ ...REQUEST, order: { ...REQUEST.order, ...order }, ...request }, ci).then(({ id }) => id)
+  await assert.rejects(begin({}, { totalBytes: 2 ** 30 }), { code: 'upload-too-large' })
+  await assert.rejects(begin({}, { files: 101 }), { code: 'too-many-files' })
+  await assert.rejects(begin({ selector: 'role=none' }), { code: 'selector-empty' })
+  await assert.rejects(begin({ placing: { delete: true } }), { code: 'usage' })
+  for (const dest of ['apple', 'app/../etc', '/etc/']) await assert.rejects(begin({ dest }), { code: 'dest-outside-root' })
+  const [id] = await Promise.all(['', 'app/', '/srv/app/x'].map((dest) => begin({ dest })))
   for (const other of [signerOf('other'), undefined]) await assert.rejects(uploads.show(id!, other), { code: 'upload-not-found' })
-  for (let open = 3; open < 32; open++) begin({})
-  assert.throws(() => begin({}), { code: 'overloaded' })
-  uploads.begin(REQUEST, signerOf('other'))
+  for (let open = 3; open < 32; open++) await begin({})
+  await assert.rejects(begin({}), { code: 'overloaded' })
+  await uploads.begin(REQUEST, signerOf('other'))
 })
 
 test('an abandoned upload ends, and its chunks are removed later', async (t) => {

@@ -85,14 +85,14 @@ export class Uploads {
   }
 
   /** Errors: upload-too-large, too-many-files, dest-outside-root, overloaded, and those of `Orders.check`. */
-  begin({ order, totalBytes, isTree, files }: UploadRequest, signer: OrderSigner | undefined): UploadInfo {
+  async begin({ order, totalBytes, isTree, files }: UploadRequest, signer: OrderSigner | undefined): Promise<UploadInfo> {
     const { settings, calls, deliveries, destRoots } = this.#parts
     const { uploadLimitBytes, maxDirectoryFiles } = settings()
     const { source: path, selector, dest = '', name = basename(path) } = order
     if (totalBytes > uploadLimitBytes || uploadLimitBytes === 0)
       throw fail('upload-too-large', { path, size: formatBytes(totalBytes), node: calls.selfName, limit: formatBytes(uploadLimitBytes) })
     if (files > maxDirectoryFiles) throw fail('too-many-files', { path, limit: maxDirectoryFiles })
-    deliveries.orders.check(order, isTree, signer)
+    await deliveries.orders.check({ here: true, ...order }, isTree, signer)
     // Relative paths are taken below this node's first root. Receivers check again.
     if (signer?.identity.destinations !== undefined) placeOf(destRoots, { dest, name }, signer.identity.destinations, signer.identity.name)
     const owner = ownerOf(signer)
@@ -147,8 +147,13 @@ export class Uploads {
     const { contents, dataDirectory, isSecured } = this.#parts
     const { path } = question
     if (isSecured) await refuseSecretSources(dataDirectory, path, question)
-    const choice = await choiceOf(question, { kind: 'path', path }, isTree, isSecured ? dataDirectory : undefined)
-    const { ticket, known, sealed } = await contents.publisher.path(path, { choice })
+    const choice = await choiceOf(
+      { ...question, allow: ['exclusion-misread'] },
+      { kind: 'path', path },
+      isTree,
+      isSecured ? dataDirectory : undefined,
+    )
+    const { ticket, known, sealed } = await contents.publisher.path(path, { choice, allow: ['source-open', 'source-incomplete'] })
     const { contentId } = await sealed.finally(contents.publisher.want(ticket.swarmId))
     if (known === undefined && isSecured) await contents.urlResolver.keepPrivate(contentId)
     return contentId

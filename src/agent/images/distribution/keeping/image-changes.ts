@@ -14,14 +14,13 @@ import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { OrderWords } from '../../../security/access/signed-order.ts'
 import { IMAGE_ACTIONS, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
-import { membersOf } from '../preheat/image-pulls.ts'
 import { DOCKER_HUB, formatImage, parseImage, type ImageName } from '../reference.ts'
 import type { Changed, StoredImages } from './stored-images.ts'
 import type { Inferred } from '../../../base/inferred.ts'
 
 interface Parts extends Pick<Node, 'calls'> {
   readonly stored: StoredImages
-  readonly deliveries: Pick<Deliveries, 'cluster'>
+  readonly deliveries: Pick<Deliveries, 'cluster' | 'orders'>
   readonly guard?: OrderGuard | undefined
   /** The registry for image names that have none. */
   readonly defaultHost: string
@@ -62,10 +61,10 @@ export class ImageChanges {
   }
 
   /** Resolves with a receipt for each member. Errors: image-name-invalid, selector-invalid, selector-empty. */
-  async order({ action, image: given, selector, force = false }: ImageChangeOrder, signer?: OrderSigner): Promise<ImageChange> {
+  async order({ action, image: given, selector, force = false, allow }: ImageChangeOrder, signer?: OrderSigner): Promise<ImageChange> {
     const { calls, guard } = this.#parts
     const [image, sentAs] = [formatImage(this.#parse(given)), formatImage(this.#parse(given, DOCKER_HUB))]
-    const names = selector === undefined ? [calls.selfName] : membersOf(calls, selector)
+    const names = selector === undefined ? [calls.selfName] : (await this.#parts.deliveries.orders.receivers({ selector, allow })).names
     const sign = (order: ChangeParams): ChangeParams => {
       const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
       return { ...order, ...(signed && { signed }) }

@@ -10,12 +10,12 @@ const LAYER = randomBytes(3000)
 const QUICK = { 'source-idle-timeout': '200ms', 'source-connect-timeout': '1s' }
 const TAG = '/v2/team/app/manifests/v1'
 
+const LIMITED: Fault = (_request, response) => {
+  response.setHeader('retry-after', '300')
+  refuse(response, 429, 'TOOMANYREQUESTS')
+}
 const SILENT: Record<string, Fault> = {
   'says 503': (_request, response) => refuse(response, 503, 'UNAVAILABLE'),
-  'says 429': (_request, response) => {
-    response.setHeader('retry-after', '300')
-    refuse(response, 429, 'TOOMANYREQUESTS')
-  },
   'hangs up': (_request, response) => void response.destroy(),
   'does not answer': () => undefined,
   'redirects in a circle': (request, response) => void response.writeHead(307, { location: request.url }).end(),
@@ -43,10 +43,21 @@ for (const [what, fault] of Object.entries(SILENT)) {
     bed.clock.advance(3_600_000)
     const old = await node.ask(TAG)
     assert.ok(old.status >= 500, `${old.status}`)
-    // An engine would wait as long as Retry-After says, though its own login may have no limit.
-    if (what === 'says 429') assert.deepEqual([old.code, old.headers['retry-after']], ['TOOMANYREQUESTS', undefined])
   })
 }
+
+test("at the registry's limit for anonymous requests, an engine is sent on to the registry, and not given the last image", async (t) => {
+  const bed = await ImageBed.open(t)
+  const image = bed.registry.push('team/app', 'v1', [LAYER])
+  const node = await bed.start('n1', QUICK)
+  assert.equal((await node.ask(TAG)).status, 200)
+  for (const path of [TAG, `/v2/team/app/manifests/${image.digest}`]) bed.registry.faults.set(path, LIMITED)
+  bed.clock.advance(600_000)
+  const { status, code, headers } = await node.ask(TAG)
+  // An engine would wait as long as Retry-After says, though its own login may have no limit.
+  assert.deepEqual([status, code, headers['retry-after']], [502, 'TOOMANYREQUESTS', undefined])
+  assert.equal((await node.ask(`/v2/team/app/manifests/${image.digest}`)).status, 200, 'a digest cannot be out of date')
+})
 
 test('with stale-tags 0 no last answer counts', async (t) => {
   const bed = await ImageBed.open(t)
@@ -161,7 +172,7 @@ test('a registry that is too busy for minutes says so to the client', async (t) 
   await until(() => node.supply.orders.length > 0)
   await pass(bed.clock, 31_000)
   await until(() => bed.registry.count('GET', path) === 1)
-  bed.registry.faults.set(path, SILENT['says 429']!)
+  bed.registry.faults.set(path, LIMITED)
   await pass(bed.clock, 31_000)
   const { status, code, headers } = await asked
   assert.deepEqual([status, code, headers['retry-after']], [429, 'TOOMANYREQUESTS', '300'])

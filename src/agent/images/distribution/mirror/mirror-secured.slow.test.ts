@@ -67,7 +67,8 @@ test('a member that says that a private repository is public opens nothing', asy
   const [n1, liar] = nodes as [ImageNode, ImageNode]
   await lastKey(n1)
   const { digest, mediaType, bytes } = image
-  // With a seed in the cluster, that one keeps all questions.
+  // The only seed of a cluster keeps all questions.
+  bed.cluster.change({ ...n1.node.membership.self, isSeed: false, tags: {} })
   bed.cluster.change({ ...liar.node.membership.self, isSeed: true })
   liar.node.handlers.set('images.ask', () => Promise.resolve({ answer: { status: 200, digest, mediaType, size: bytes.length } }))
   for (const ask of [{}, WRONG]) {

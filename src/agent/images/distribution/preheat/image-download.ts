@@ -44,8 +44,6 @@ const MISSING = ['image-not-found', 'source-not-found']
 export class ImageDownload {
   /** The number of offers that this download has received. */
   offers: number = 0
-  /** The only platform of an image without an index, if it is not this machine's and the order names none. */
-  otherPlatform: string | undefined
   readonly #parts: ImageDownloadParts
   readonly #pull: ReceivedPull
   readonly #onLack: () => void
@@ -123,7 +121,7 @@ export class ImageDownload {
     this.#gathering.expect(blobs)
     const config = top.content.manifests.length === 0 ? blobs[0] : undefined
     const checking = config && this.#platformIn(config).then((platform) => this.#checkPlatform(image, platform))
-    // If the order names platforms, the image may still be refused, so no layer is fetched before that check has passed.
+    // If the order names platforms, no layer is fetched before the check has passed. Other pulls rarely fail it, so they do not wait.
     if (platforms.length > 0) await checking
     const others = blobs.filter((blob) => blob !== config)
     await Promise.all([checking, this.#gathering.bringAll(others, (blob) => (finish) => this.#findWay(blob, finish))])
@@ -139,16 +137,13 @@ export class ImageDownload {
     return bytes && platformText(parseJson(bytes.toString()))
   }
 
-  /**
-   * Engines pull an image without an index on any machine, and only warn of a wrong platform. So the image is refused only if it does not
-   * match a platform that the order names.
-   */
+  /** An image without an index is refused as an index is: if it lacks a platform that the order names, or else this machine's. */
   #checkPlatform(name: string, platform: string | undefined): void {
     if (platform === undefined) return
     const { platforms } = this.#pull.image
-    const lacking = platforms.find((wanted) => !runsOn(platform, wanted))
-    if (lacking !== undefined) throw fail('image-not-found', { name, where: `for ${lacking}: it is there for ${platform}` })
-    if (platforms.length === 0 && !runsOn(platform, ownPlatform())) this.otherPlatform = platform
+    const lacking = (platforms.length === 0 ? [ownPlatform()] : platforms).find((wanted) => !runsOn(platform, wanted))
+    if (lacking !== undefined)
+      throw fail('image-not-found', { name, where: `for ${lacking}: it is there for ${platform}`, variant: 'platform' })
   }
 
   async #manifest({ digest, size }: Pick<Descriptor, 'digest' | 'size'>, entry?: Descriptor): Promise<KnownManifest> {

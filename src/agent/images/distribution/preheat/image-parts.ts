@@ -19,7 +19,7 @@ export async function blobsOfImage(name: string, top: OciManifest, platforms: re
     for (const choice of choices) if (!isFound) for (const platform of choice) isFound = (await walk.take(top, platform, 0)) || isFound
     if (isFound) continue
     const known = [...walk.platforms].join(', ') || 'no platform that it names'
-    throw fail('image-not-found', { name, where: `for ${wanted}: it is there for ${known}` })
+    throw fail('image-not-found', { name, where: `for ${wanted}: it is there for ${known}`, variant: 'platform' })
   }
   return [...walk.blobs.values()]
 }

@@ -57,6 +57,20 @@ test('when two nodes get a pull with the same id at once, it runs once and both 
   assert.deepEqual([first!.state, second!.state, second!.origin], ['done', 'done', first!.origin])
 })
 
+test('a pull counts a stopped member, and its id is not used again once the tag has moved', async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.registry.push('team/app', 'v1', [LAYER])
+  const [first, second] = [await bed.start('n1'), await bed.start('n2')]
+  bed.cluster.crash(second.node)
+  bed.cluster.change({ ...bed.cluster.members.get('n2')!, status: 'left', isStopped: true })
+  assert.equal((await pull(bed, first)).state, 'partial')
+  const order = { id: 'p', allow: ['absent-members'] as const }
+  for (let round = 0; round < 2; round++) assert.equal((await pull(bed, first, order)).state, 'done')
+  bed.registry.push('team/app', 'v1', [randomBytes(100)])
+  bed.clock.advance(3_600_000)
+  await assert.rejects(pull(bed, first, order), /belongs to another order/)
+})
+
 test('all members get an image, and their engines have it though the registry is gone', async (t) => {
   const bed = await ImageBed.open(t)
   const image = bed.registry.push('team/app', 'v1', [LAYER])
@@ -101,7 +115,7 @@ test('for an image with an index, each member gets its own platform, or the plat
   assert.match(missing.members[0]?.receipt?.error?.message ?? '', /for linux\/none: it is there for linux\/.*, linux\/other\/v9/)
 })
 
-test('an image without an index is refused if the order names another platform, and otherwise pulled with a warning', async (t) => {
+test('an image without an index is refused on a machine of another platform, unless the order names that of the image', async (t) => {
   const bed = await ImageBed.open(t)
   const bytes = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'other' }))
   bed.registry.push('team/app', 'blobs', [bytes])
@@ -110,13 +124,14 @@ test('an image without an index is refused if the order names another platform, 
   const refused = await pull(bed, node, { platforms: ['linux/other', 'linux/amd64'] })
   assert.match(refused.members[0]?.receipt?.error?.message ?? '', /app:v1 for linux\/amd64: it is there for linux\/other/)
   assert.deepEqual([refused.state, node.supply.blobs.has(digestOf(LAYER))], ['failed', false])
+  const unfit = await pull(bed, node)
+  const { message, advice } = unfit.members[0]?.receipt?.error ?? {}
+  assert.equal(unfit.state, 'failed')
+  assert.match(`${message} ${advice}`, new RegExp(`app:v1 for ${ownPlatform()}: it is there for linux/other.*--platform`))
   for (const platform of ['linux/other', 'linux/other/v2', 'all']) {
     const { state, warnings } = await pull(bed, node, { platforms: [platform] })
     assert.deepEqual([state, warnings], ['done', undefined], platform)
   }
-  const { state, warnings = [] } = await pull(bed, node)
-  assert.equal(state, 'done')
-  assert.match(warnings.join(), /app:v1 is only for linux\/other\..*: n1\.$/)
 })
 
 for (const isPrivate of [false, true])

@@ -2,11 +2,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
-import { newId } from '../../../deliveries/orders/ids.ts'
+import { isMadeId, newId } from '../../../deliveries/orders/ids.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
-import { isReceiver, namesOf, noLiveMember, parseSelector } from '../../../cluster/membership/selector.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { Resolved } from '../resolving/image-access.ts'
 import { isSchema1, SCHEMA_1 } from '../oci-manifest.ts'
@@ -34,11 +32,6 @@ export type GivenOrder = Omit<PullOrder, 'login'> & {
 
 /** A pull, wherever its coordinator is. */
 export type Pull = Pick<Delivery, 'info' | 'follow'>
-
-/** The ordered image as its registry resolves it. */
-interface Found extends Provided {
-  readonly stale: Resolved['stale']
-}
 
 export class ImagePulls {
   readonly #parts: Parts
@@ -77,19 +70,17 @@ export class ImagePulls {
     const name = formatImage({ ...repository, ...(tag === undefined ? { digest: image.digest! } : { tag }) })
     // If no replica answers, the order is taken as new.
     const known = order.id === undefined ? undefined : await deliveries.cluster.find(id).catch(() => undefined)
-    if (known !== undefined) return this.#rejoin(known, order, name, image.digest)
-    const members = membersOf(this.#parts.calls, selector)
+    if (known !== undefined) {
+      // A job that gives its id again after the tag has moved must not get the result of the old image.
+      const isAsked = known.state === 'done' && !isMadeId(id) && image.digest === undefined
+      return this.#rejoin(known, order, name, isAsked ? (await this.#find(repository, tag!, order.credential)).top.digest : image.digest)
+    }
+    const members = await deliveries.orders.receivers(order)
     const found = await this.#find(repository, image.digest ?? tag!, order.credential)
-    const { top, isPublic, stale } = found
+    const { top, isPublic } = found
     const { digest, mediaType, size } = top
-    const ageMs = stale?.ageMs ?? 0
-    const minutes = Math.round(ageMs / 60_000)
-    const warnings =
-      stale === undefined
-        ? []
-        : [`The registry does not answer (${causeIn(stale.reason)}): this is what ${name} stood for ${minutes} min ago.`]
-    const ordered = { repository, ...(tag === undefined ? {} : { tag }), digest, mediaType, size, isPublic, ageMs, platforms }
-    const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, warnings, image: ordered }, members, order)
+    const ordered = { repository, ...(tag === undefined ? {} : { tag }), digest, mediaType, size, isPublic, ageMs: 0, platforms }
+    const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, image: ordered }, members, order)
     return coordination.provide(id, found, begin).catch(async (error: unknown) => {
       // Another node has recorded a pull with this id while the image was being resolved here.
       if (!isPolycastError(error, 'delivery-moved')) throw error
@@ -115,7 +106,7 @@ export class ImagePulls {
    * Resolves the image without the credential first, so that a public image is known as public. The credential is shown only after a
    * refusal.
    */
-  async #find(repository: Repository, reference: string, credential: Credential): Promise<Found> {
+  async #find(repository: Repository, reference: string, credential: Credential): Promise<Provided> {
     const { access } = this.#parts
     const forAll = await access.resolve(repository, reference, undefined)
     const isPublic = forAll === undefined || !('refusal' in forAll)
@@ -125,25 +116,16 @@ export class ImagePulls {
     const answer = isPublic && forUser !== undefined && 'refusal' in forUser ? forAll : forUser
     const target = answer && unlessMissing<Resolved>(access, { repository, reference }, answer)
     const name = formatImage({ ...repository, ...(target === undefined ? { digest: reference } : { tag: reference }) })
+    if (target?.stale !== undefined) {
+      const last = formatImage({ ...repository, digest: target.digest })
+      throw fail('registry-failed', { host: repository.host, reason: causeIn(target.stale.reason), variant: 'has-last', last })
+    }
     if (target !== undefined && isSchema1(target.mediaType)) throw fail('image-unsupported', { name, reason: SCHEMA_1 })
     const fetch = (shown: Credential) => access.fetch(repository, target?.digest ?? reference, shown, target?.size)
     const first = await fetch(isPublic ? undefined : credential)
     const last = 'refusal' in first && isPublic && credential !== undefined ? await fetch(credential) : first
     const top = unlessMissing(access, { repository, reference: target?.digest ?? reference }, last)
     if (top.content.fault !== undefined) throw fail('image-unsupported', { name, reason: top.content.fault })
-    return { repository, top, isPublic, credential, stale: target?.stale }
+    return { repository, top, isPublic, credential }
   }
-}
-
-/** The names of the members that a selector matches, this node included, and the names that it lists although they are absent. */
-export function membersOf(calls: Calls, text: string): string[] {
-  const selector = parseSelector(text)
-  const meant = [calls.self, ...calls.others()].filter(
-    (member) => member.status !== 'left' && isReceiver(selector, member, calls.selfName, true),
-  )
-  const awaited = selector.terms.size === 1 ? namesOf(selector) : []
-  const names = [...new Set([...meant.map(({ name }) => name), ...awaited])]
-  if (names.length === 0 || (awaited.length === 0 && meant.every(({ status }) => status === 'dead')))
-    throw noLiveMember(selector, calls.others())
-  return names
 }

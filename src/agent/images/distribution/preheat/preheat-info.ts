@@ -1,7 +1,7 @@
 /** An order to bring an image to the stores of members, as the HTTP API has it. All other code imports only its type. */
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
-import { orderId, orderPriority } from '../../../deliveries/orders/order-requests.ts'
+import { allow, orderId, orderPriority } from '../../../deliveries/orders/order-requests.ts'
 import { optional, text } from '../../../base/api-fields.ts'
 import { request } from '../../../base/named-objects.ts'
 import type { Inferred } from '../../../base/inferred.ts'
@@ -30,5 +30,6 @@ export const pullOrder = request('PullOrder', 'An order to bring an image to the
       })
       .describe('for a private image: shown to its registry by this node, never given to another node, and never written down or logged'),
   ),
+  allow: optional(allow),
   id: optional(orderId),
 })

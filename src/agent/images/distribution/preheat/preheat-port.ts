@@ -265,7 +265,8 @@ class RegistryOrders {
   }
 
   async #bring(order: GivenOrder): Promise<Pull> {
-    return (await this.#options.pulls()).order(order)
+    // A registry cannot add a flag, and a group that is scaled to zero must not keep the image from the others.
+    return (await this.#options.pulls()).order({ ...order, allow: ['selector-unmatched'] })
   }
 
   #failed(image: string, raw: unknown): void {

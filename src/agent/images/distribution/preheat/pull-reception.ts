@@ -6,7 +6,7 @@ import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
 import { NO_TICKET, type CancelResult } from '../../../deliveries/orders/delivery-messages.ts'
 import type { Receipt } from '../../../deliveries/orders/delivery-info.ts'
-import { pinnedName, type ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
+import { pinnedName, type OrderedImage, type ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import { ImageDownload, type ImageDownloadParts } from './image-download.ts'
@@ -65,9 +65,10 @@ export class PullReception {
   }
 
   /** See `ImageKind`. It reports its progress from time to time, and at once when it lacks something. */
-  async fetch(pull: ReceivedPull): Promise<Pick<Receipt, 'otherPlatform' | 'shadowedBy'>> {
+  async fetch(pull: ReceivedPull): Promise<void> {
     const { calls, clock, log } = this.#parts
     const { id, signal } = pull
+    this.#refuseIfHidden(pull.image)
     let told = ''
     const tell = async (): Promise<void> => {
       const standing = await download.standing()
@@ -93,10 +94,8 @@ export class PullReception {
       // Images close before deliveries do. A failure after that must not become a receipt, because the next process resumes the pull.
       const brought = download.run().catch((error: unknown) => (this.#isClosed ? new Promise(() => undefined) : Promise.reject(error)))
       await unlessAborted(brought, signal)
-      const { otherPlatform } = download
-      const { host, name } = pull.image.repository
-      const shadowedBy = this.#parts.book.known.hiderOf({ ...pull.image, repository: `${host}/${name}` })
-      return { ...(otherPlatform !== undefined && { otherPlatform }), ...(shadowedBy !== undefined && { shadowedBy }) }
+      // An image of this name may have been sent meanwhile.
+      this.#refuseIfHidden(pull.image)
     } finally {
       cancelTimer()
       if (this.#running.get(id) === download) this.#running.delete(id)
@@ -105,6 +104,12 @@ export class PullReception {
 
   close(): void {
     this.#isClosed = true
+  }
+
+  /** A pull does not replace a sent image, because no registry could give that again. Errors: image-hidden. */
+  #refuseIfHidden({ repository: { host, name }, tag, digest }: OrderedImage): void {
+    if (this.#parts.book.known.hiderOf({ repository: `${host}/${name}`, tag, digest }) !== undefined)
+      throw fail('image-hidden', { name: `${host}/${name}:${tag}` })
   }
 }
 

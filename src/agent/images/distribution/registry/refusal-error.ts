@@ -15,10 +15,14 @@ export function refusalError(image: ImageName, { status, reason, retryAfter = ''
   if (status === 404) return fail('image-not-found', { name, where: 'at its registry' })
   const host = FAILED.exec(reason ?? '')?.[1] ?? image.host
   const cause = reason === undefined ? undefined : causeIn(reason)
-  if (status !== 429 && cause?.endsWith(TOKEN_LIMIT) !== true)
-    return fail('registry-failed', { host, reason: cause ?? `it answered with HTTP ${status}` })
+  if (!isRateLimit({ status, reason })) return fail('registry-failed', { host, reason: cause ?? `it answered with HTTP ${status}` })
   const wait = /^\d{1,9}$/.test(retryAfter) ? `, and it asks to wait ${retryAfter} s` : ''
   return fail('registry-failed', { host, reason: `its rate limit is reached${wait}: ${cause ?? 'HTTP 429'}`, status: 429 })
+}
+
+/** Whether the registry or its token server refuses because the asker has used up its requests. */
+export function isRateLimit({ status, reason }: Pick<RegistryResponse, 'status' | 'reason'>): boolean {
+  return status === 429 || (reason !== undefined && causeIn(reason).endsWith(TOKEN_LIMIT))
 }
 
 /** The reason of a response as a clause that fits into another sentence. */

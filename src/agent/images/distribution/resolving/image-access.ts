@@ -22,7 +22,7 @@ import { SharedQueries } from './shared-queries.ts'
 import { hasDigest } from '../oci-manifest.ts'
 import { isDigest, type ImageName, type Repository } from '../reference.ts'
 import { credentialKey, type Credential } from '../registry/credential.ts'
-import { refusalError } from '../registry/refusal-error.ts'
+import { isRateLimit, refusalError } from '../registry/refusal-error.ts'
 import { isOutage, isPassing, type RegistryQueries } from '../registry/registry-queries.ts'
 import { KnownLogins, type ToldLogin } from './known-logins.ts'
 import { FRESH_MS, Rights } from './repository-rights.ts'
@@ -132,7 +132,13 @@ export class ImageAccess {
     const response = await this.#head(repository, reference, credential)
     const target = targetOf(response)
     if (target !== undefined) return target
-    return (isOutage(response) ? await this.#lastOf(repository, reference, credential, response) : undefined) ?? { refusal: response }
+    const last = isOutage(response) ? await this.#lastOf(repository, reference, credential, response) : undefined
+    // A limit on anonymous requests is no outage: after a refusal the engine asks the registry with its own login, and gets the newest
+    // image. Only a pin says that the last one is good enough.
+    const isLimited = credential === undefined && isRateLimit(response)
+    const isTaken =
+      last !== undefined && (!isLimited || this.#options.book.known.pinOf(this.#scopeOf(repository), last.digest) !== undefined)
+    return isTaken ? last : { refusal: response }
   }
 
   /** Whether this node or the cluster has an answer about a tag, manifest or blob, which could stand in while the registry is down. */

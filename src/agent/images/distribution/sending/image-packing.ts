@@ -86,7 +86,14 @@ export class ImagePacking {
       onAbort(signal, publisher.want(ticket.swarmId))
       const artifacts = images.filter(({ digest }) => isArtifact(description.manifests.get(digest)!.content)).map(({ name }) => name)
       const warnings = [...found.warnings, ...warningsOfIds(found.images, archive.name)]
-      return { contentId: (await sealed).contentId, images, bytes: largestShare(description, images), artifacts, warnings }
+      return {
+        contentId: (await sealed).contentId,
+        images,
+        bytes: largestShare(description, images),
+        artifacts,
+        warnings,
+        edited: found.edited,
+      }
     } finally {
       this.#spooledBytes -= reservedBytes
       await rm(work, { recursive: true, force: true })

@@ -11,6 +11,7 @@ import type { SentDelivery } from '../../../deliveries/orders/sending/sent-deliv
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import { SampleArchive, sampleImage } from '../../archives/testing/sample-archives.ts'
 import type { ImageAction } from '../image-info.ts'
+import { ownPlatform } from '../preheat/platforms.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 
 /** Starts a node that gets the blobs of `origin`. Its store takes any pin, and lists the pinned contents in `pinned`. */
@@ -32,13 +33,13 @@ function named(bed: ImageBed, name: string): string {
 async function send(from: ImageNode, build: string, names: readonly string[], more: Partial<SendOrder> = {}): Promise<Delivery> {
   const archive = new SampleArchive()
   const source = join(from.node.disk.directory, `${build}.tar`)
-  const items = names.map((name) => archive.dockerImage(sampleImage([`${name} of ${build}`]), [name]))
+  const items = names.map((name) => archive.dockerImage(sampleImage([`${name} of ${build}`], ownPlatform().split('/')[1]), [name]))
   await writeFile(source, await archive.put('manifest.json', items).tar())
   return from.deliveries.send({ source, selector: 'all', here: true, asImage: {}, id: build, ...more })
 }
 
 /** Waits for a member's receipt, and returns its error code or its status. */
-async function outcomeAt(bed: ImageBed, member: string, delivery: Delivery): Promise<string> {
+async function outcomeAt(bed: ImageBed, member: string, delivery: Pick<Delivery, 'info'>): Promise<string> {
   const receiptOf = () => delivery.info().members.find(({ name }) => name === member)?.receipt
   await passUntil(bed.clock, () => receiptOf() !== undefined)
   return receiptOf()!.error?.code ?? receiptOf()!.status
@@ -155,7 +156,7 @@ test('a sent image that is pinned by its tag or its digest is still served by it
   }
 })
 
-test('a pull warns if a sent image hides it, and show describes the image that engines get', async (t) => {
+test('a pull fails if a sent image hides it, and show describes the image that engines get', async (t) => {
   const bed = await ImageBed.open(t)
   const n1 = await start(bed, 'n1')
   const image = named(bed, 'app:1')
@@ -164,9 +165,49 @@ test('a pull warns if a sent image hides it, and show describes the image that e
   const { digest } = await views.show(image)
   bed.registry.push('library/app', '1', [Buffer.from('of registry')])
   const pull = await pulls.order({ image, selector: 'name=n1' })
-  await passUntil(bed.clock, () => pull.info().state === 'done')
-  assert.match(String(pull.info().warnings), /On n1, engines still get a sent image/)
+  assert.equal(await outcomeAt(bed, 'n1', pull), 'image-hidden')
   assert.deepEqual([await served(n1, 'app', '1'), (await views.show(image)).digest], ['sent', digest])
+  await change(n1, 'remove', image)
+  assert.equal(await outcomeAt(bed, 'n1', await pulls.order({ image, selector: 'name=n1' })), 'done')
+})
+
+test('while the registry is down, a pull of a tag fails and names the last digest, which can be pulled', async (t) => {
+  const bed = await ImageBed.open(t)
+  const { pulls } = await (await start(bed, 'n1')).service.images()
+  const { digest } = bed.registry.push('library/app', '1', [Buffer.from('of registry')])
+  const pull = (reference: string) => pulls.order({ image: named(bed, `app${reference}`), selector: 'name=n1' })
+  assert.equal(await outcomeAt(bed, 'n1', await pull(':1')), 'done')
+  for (const reference of ['1', digest])
+    bed.registry.faults.set(`/v2/library/app/manifests/${reference}`, (_request, response) => void response.writeHead(503).end())
+  bed.clock.advance(600_000)
+  await assert.rejects(pull(':1'), { code: 'registry-failed', advice: new RegExp(`app@${digest}`) })
+  assert.equal(await outcomeAt(bed, 'n1', await pull(`@${digest}`)), 'done')
+})
+
+test('an image that engines could not find or run is refused, unless the order allows it', async (t) => {
+  const bed = await ImageBed.open(t)
+  const n1 = await start(bed, 'n1')
+  const edited = new SampleArchive()
+  const item = edited.dockerImage(sampleImage(['a']), ['app:1'])
+  const damaged = join(n1.node.disk.directory, 'edited.tar')
+  await writeFile(
+    damaged,
+    await edited
+      .put('manifest.json', [item])
+      .put(item.Config, sampleImage(['a'], 'other').config)
+      .tar(),
+  )
+  await assert.rejects(send(n1, 'damaged', [], { source: damaged }), { code: 'image-unfit', message: /edited or damaged/ })
+  await assert.rejects(send(n1, 'local', ['localhost/app:1']), { code: 'image-unreachable' })
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'meant', ['localhost/app:1'], { allow: ['image-unreachable'] })), 'done')
+  const name = named(bed, 'app:1')
+  await outcomeAt(bed, 'n1', await send(n1, 'own', [name]))
+  const layout = new SampleArchive()
+  const source = join(n1.node.disk.directory, 'foreign.tar')
+  await writeFile(source, await layout.list(layout.ociImage(['app of foreign'], 'other').manifest).tar())
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'refused', [], { source, asImage: { name } })), 'image-unfit')
+  assert.equal(await served(n1, 'app', '1'), 'own')
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'allowed', [], { source, asImage: { name }, allow: ['image-unfit'] })), 'done')
 })
 
 test('where the default registry is not Docker Hub, a name without a registry finds the image that was sent under it', async (t) => {

@@ -1,5 +1,6 @@
 /** A receiver's side of `image send`: it brings the blobs of its platform, and then gives the images their names (spec 12 §12). */
 import { buffer } from 'node:stream/consumers'
+import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import { EngineFailure } from '../../../../engines/setup-failure.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
@@ -72,6 +73,10 @@ export class SentReception {
     await Promise.all([bringing.finally(() => brought.abort()), measure()])
     const platforms = await Promise.all(images.map((image) => this.#platformOf(image)))
     const otherPlatform = platforms.find((platform) => platform !== undefined && !runsOn(platform, ownPlatform()))
+    if (otherPlatform !== undefined && !allows(this.#order, 'image-unfit')) {
+      const { name } = images[platforms.indexOf(otherPlatform)]!
+      throw fail('image-unfit', { reason: `${name} is only for ${otherPlatform}, and this machine is ${ownPlatform()}` })
+    }
     return { ...(otherPlatform && { otherPlatform }), install: () => this.#install(images) }
   }
 
@@ -137,7 +142,7 @@ export class SentReception {
 
   async #install(images: readonly OwnImage[]): Promise<LoadOutcome> {
     const { given, load } = this.#order
-    if (load?.isOnly) return this.#load(images, load.engine)
+    if (load?.isOnly) return this.#unlessShadowed(await this.#load(images, load.engine))
     const pins = images.map((image): OwnImage & SentPin => {
       const all = manifestsBelow(this.#description, image.digest)
       const keys = Object.fromEntries(this.#blobsOf(all).map((blob) => [blob.digest, this.#description.keys.get(blob.digest)!]))
@@ -145,7 +150,13 @@ export class SentReception {
     })
     let outcome: LoadOutcome = {}
     await this.#parts.stored.name(pins, load && (async (remaining) => void (outcome = await this.#load(remaining, load.engine))))
-    return outcome
+    return this.#unlessShadowed(outcome)
+  }
+
+  /** Errors: image-unreachable. */
+  #unlessShadowed(outcome: LoadOutcome): LoadOutcome {
+    if (outcome.shadowedBy === undefined || allows(this.#order, 'image-unreachable')) return outcome
+    throw fail('image-unreachable', { name: outcome.shadowedBy, variant: 'shadowed' })
   }
 
   async #load(given: readonly OwnImage[], wanted: NonNullable<ReceivedImages['load']>['engine']): Promise<LoadOutcome> {

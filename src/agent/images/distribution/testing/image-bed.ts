@@ -163,7 +163,7 @@ export class ImageBed {
 
   /** Starts or restarts a node. `flags` are options of the agent. Requests that name no registry go to the mock. */
   async start(name: string, flags: Flags = {}): Promise<ImageNode> {
-    const node = await this.cluster.start(name, name.startsWith('seed') ? { role: 'seed' } : {})
+    const node = await this.cluster.start(name, name.startsWith('seed') || this.#trust !== undefined ? { role: 'seed' } : {})
     if (this.#trust !== undefined) this.cluster.seedRoles.add(name)
     const keep = (fields: object, message: string): void => void this.logged.push(`${name}: ${message} ${JSON.stringify(fields)}`)
     const guard =

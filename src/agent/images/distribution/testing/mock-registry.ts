@@ -65,7 +65,8 @@ export class MockRegistry {
 
   /** Puts an image of these layers into a repository; gives its manifest. */
   push(repository: string, tag: string, layers: readonly Buffer[], more: object = {}): MockManifest {
-    const config = Buffer.from(JSON.stringify({ os: 'linux', architecture: 'amd64', layers: layers.map(digestOf) }))
+    const architecture = process.arch === 'x64' ? 'amd64' : process.arch
+    const config = Buffer.from(JSON.stringify({ os: 'linux', architecture, layers: layers.map(digestOf) }))
     const descriptor = (bytes: Buffer, mediaType: string): object => ({
       mediaType,
       digest: this.#put(repository, bytes),

@@ -22,8 +22,8 @@ export class TrustFixture {
   }
 
   /** A token that is valid for a day. */
-  token(owner: Omit<Identity, 'serial'>): string {
-    const { certificate, key } = this.#issued(owner, 86_400_000)
+  token(owner: Omit<Identity, 'serial'>, lifetimeMs: number = 86_400_000): string {
+    const { certificate, key } = this.#issued(owner, lifetimeMs)
     return writeAccessToken(certificate, key, this.authority.certificate)
   }
 

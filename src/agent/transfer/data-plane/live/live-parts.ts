@@ -62,6 +62,11 @@ export class LiveParts {
     part.session?.appended(first, chunks.length)
   }
 
+  /** Makes the chunks that were appended so far survive a power cut. A part that was removed needs nothing. Errors: no-space. */
+  async sync(id: string): Promise<void> {
+    await (await this.#find(id))?.sync()
+  }
+
   /** Ends a part. It is sealed and synced, unless an append has failed. */
   async close(id: string): Promise<void> {
     const part = this.#open.get(id)

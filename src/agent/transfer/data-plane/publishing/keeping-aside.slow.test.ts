@@ -32,7 +32,7 @@ async function openBed(t: TestContext, quota?: number, disk?: string) {
     const newest = fs.readdirSync(app).map((name) => fs.statSync(join(app, name), { bigint: true }).ctimeNs)
     await until(() => newest.every((ctimeNs) => isSettled(ctimeNs, Date.now())))
     let ticket!: Ticket
-    await sender.node.publishing.publish({ path }, {}, (begun) => (ticket = begun.ticket))
+    await sender.node.publishing.publish({ path, allow: ['source-open'] }, {}, (begun) => (ticket = begun.ticket))
     return ticket
   }
   /** Simulates a running delivery, and returns the function that ends it. */

@@ -58,7 +58,7 @@ test('a changed source is read again only if it is finished', { concurrency: tru
     const orderedAt = Date.now()
     if (wasRead) await node.publishing.publish({ path }, {}, () => undefined)
     change(at, each)
-    const reading = node.publishing.publish({ path, orderedAt }, {}, () => assert.equal(refusal, undefined))
+    const reading = node.publishing.publish({ path, orderedAt, allow: ['source-open'] }, {}, () => assert.equal(refusal, undefined))
     await (refusal === undefined ? reading : assert.rejects(reading, { code: 'path-changed', message: refusal }))
   }
   await Promise.all(Object.entries(CASES).map(([name, one]) => t.test(name, (each) => run(each, one))))
@@ -84,6 +84,23 @@ test('a file that is truncated while the changes of its directory are read is no
     { code: 'path-changed' },
   )
 })
+
+test(
+  'a file that was sent with a writer is read again, although its stamp is the same',
+  { skip: process.platform !== 'linux' },
+  async (t) => {
+    const [path, indexes] = [temporaryDirectory(t), temporaryDirectory(t)]
+    fs.writeFileSync(join(path, 'closed'), randomBytes(3000))
+    beginWriting(t, join(path, 'mapped'))
+    await until(() => isSettled(fs.statSync(join(path, 'mapped'), { bigint: true }).ctimeNs, Date.now()))
+    const reader = new TreeReader(unwatched)
+    const request = { path, indexes, hasTimes: false, isFresh: false, orderedAt: undefined, allow: ['source-open'] }
+    const list = (id: number): Promise<ListedTree> => new Promise((listed) => void reader.open(id, request, listed, t.signal))
+    const { totalBytes, version } = await list(1)
+    reader.remember(1, { lengths: [totalBytes], hashes: new Uint8Array(32) })
+    assert.deepEqual([version, (await list(2)).cut?.changedFiles], [undefined, [1]])
+  },
+)
 
 test('a directory without files is not finished, although its times are old', async (t) => {
   const source = { files: new FileList(), directories: new Map([['/mnt', 1n]]), emptyAt: '/mnt' }

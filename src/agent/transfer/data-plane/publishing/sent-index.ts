@@ -16,6 +16,7 @@ import { decodeRecords, encodeRecord, STORE_FRAMING } from '../../../base/files/
 import { isSettled } from '../../sources/source-file.ts'
 import type { Watched } from '../../sources/watched-call.ts'
 import type { ChunkList, EarlierChunks } from './file-chunks.ts'
+import type { TreeStream } from './tree-source.ts'
 
 interface Head {
   readonly averageBytes: number
@@ -65,10 +66,16 @@ export class SentIndex {
     return head?.averageBytes === averageBytes ? { lengths: [...head.lengths], hashes: head.hashes, offsets } : undefined
   }
 
-  /** `files` have the stamps of the listing, which began at `listedAt`; unreliable ones are cleared. Throws errno errors. */
-  write(files: FileList, listedAt: number, averageBytes: number, { lengths, hashes }: ChunkList): void {
+  /** `files` have the stamps of the listing; unreliable ones are cleared. Throws errno errors. */
+  write(
+    { files, listedAt, openPaths }: Pick<TreeStream, 'files' | 'listedAt' | 'openPaths'>,
+    averageBytes: number,
+    { lengths, hashes }: ChunkList,
+  ): void {
     const { looks } = files
-    for (let index = 0; index < files.count; index++) if (!isSettled(looks.ctimeNsAt(index), listedAt)) looks.set(index, undefined)
+    const open = openPaths && new Set(openPaths)
+    for (let index = 0; index < files.count; index++)
+      if (!isSettled(looks.ctimeNsAt(index), listedAt) || open?.has(files.pathAt(index))) looks.set(index, undefined)
     const head: Head = { averageBytes, lengths: new Uint32Array(lengths), hashes, count: files.count }
     const aside = `${this.#file}.${randomBytes(4).toString('hex')}`
     fs.mkdirSync(this.#folder, { recursive: true, mode: 0o700 })

@@ -67,12 +67,13 @@ export class TreeInputs {
     memory: Reservation,
     signal: AbortSignal,
   ): Promise<OpenedInput | undefined> {
-    const { path, choice, hasTimes = false, isKept = false, isFresh = false, orderedAt } = input
+    const { path, choice, allow, hasTimes = false, isKept = false, isFresh = false, orderedAt } = input
     const indexes = join(this.#host.store().directory, 'sent')
     // If the store keeps a copy, it needs all bytes, so unchanged files are read too.
     const request = {
       path,
       choice,
+      allow,
       hasTimes,
       indexes,
       orderedAt,

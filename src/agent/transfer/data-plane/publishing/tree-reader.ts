@@ -15,7 +15,7 @@ import { SentIndex } from './sent-index.ts'
 import { openTree, type TreeStream } from './tree-source.ts'
 import type { ListOptions } from './tree-source-listing.ts'
 
-export interface TreeRequest extends Pick<ListOptions, 'hasTimes' | 'choice' | 'maxFiles' | 'openFiles'> {
+export interface TreeRequest extends Pick<ListOptions, 'hasTimes' | 'choice' | 'allow' | 'maxFiles' | 'openFiles'> {
   readonly path: string
   /** The folder of `SentIndex`. */
   readonly indexes: string
@@ -93,7 +93,7 @@ export class TreeReader {
   remember(id: number, chunks: ChunkList): void {
     const tree = this.#trees.get(id)
     if (tree === undefined || tree.stream.files.count === 0) return
-    tree.index.write(tree.stream.files, tree.stream.listedAt, averageChunkBytes(tree.stream.totalBytes), chunks)
+    tree.index.write(tree.stream, averageChunkBytes(tree.stream.totalBytes), chunks)
   }
 
   /** The files at a destination and their chunks, for a content of this length. Undefined if they cannot be read. */

@@ -1,14 +1,9 @@
-/** The symbolic links of a directory that is sent: whether one leaves the directory, and where it leads. */
-import { isAbsolute, join, posix } from 'node:path'
+/** Follows the symbolic links of a directory that is sent with their targets. */
+import { join } from 'node:path'
 import { realPath } from '../../../../outputs/native-path.ts'
 import { errnoOf } from '../../../base/errno.ts'
 import { fail } from '../../../base/errors.ts'
 import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
-
-/** Whether the target of the link at `path` lies outside of the delivered directory. An absolute one does, on other machines. */
-export function leadsOutside(path: string, target: string): boolean {
-  return isAbsolute(target) || `${posix.join(posix.dirname(path), target)}/`.startsWith('../')
-}
 
 /**
  * The real path of a link's target. `way` has the real paths of the directories in which the listing has followed links to come here.

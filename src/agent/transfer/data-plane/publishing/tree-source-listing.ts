@@ -7,24 +7,25 @@ import type { BigIntStats } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
 import { dirname, join, sep } from 'node:path'
 import { TreeWriter, type TreeEntry } from '../../../../core/content/tree.ts'
+import type { Allowing } from '../../../../core/lib/hazards/hazard-table.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
 import { listBytes, maxEntriesInMemory, tooLittleMemory } from '../../../base/directory-memory.ts'
 import { fail } from '../../../base/errors.ts'
 import { errnoOf, fromErrno, rethrow } from '../../../base/errno.ts'
 import { UNCOUNTED_BYTES } from '../../../base/memory/reservation.ts'
-import { IGNORE_FILE, pathAmong, sourcesByName, type SourceChoice } from '../../../base/source-choice.ts'
+import { IGNORE_FILE, nestedRules, pathAmong, sourcesByName, type SourceChoice } from '../../../base/source-choice.ts'
 import type { Look } from '../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../outputs/native-path.ts'
 import { Selection } from '../../../../outputs/selection.ts'
 import { isStage } from '../../../../outputs/stage-name.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
-import { earlyTimeWarning } from '../../sources/early-times.ts'
 import { QuickFiles } from '../../sources/quick-files.ts'
 import { sentMode } from '../../sources/sent-mode.ts'
+import { sentTimeUs } from '../../sources/sent-time.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
-import { leadsOutside, targetOf } from './tree-source-links.ts'
+import { targetOf } from './tree-source-links.ts'
 
-export interface ListOptions {
+export interface ListOptions extends Allowing {
   /** Whether each entry records its modification time. */
   readonly hasTimes: boolean
   readonly choice?: SourceChoice | undefined
@@ -45,8 +46,6 @@ const MAX_LOOKS = 5
 const STICKY = 0o1000n
 /** The most warnings that name an entry. Further entries are only counted. */
 const MAX_WARNINGS = 100
-/** The most links that the warning about links names. */
-const MAX_NAMED_LINKS = 10
 /** This many bare names take as much memory as one listed entry. */
 const NAMES_PER_ENTRY = 4
 
@@ -68,14 +67,8 @@ export class Listing {
   readonly #gone: string[] = []
   readonly #warnings: string[] = []
   readonly #selection: Selection
-  /** The links that lead out of the directory. */
-  readonly #outward: string[] = []
-  /** The directories among several sources that have no files. */
-  readonly #emptySources: string[] = []
   /** The real directories of the copied links that are being listed. A link to one of them, or above one, is a loop. */
   readonly #way: string[] = []
-  /** The first entry whose time is before 1970, and the number of further ones. */
-  #early: { readonly path: string; more: number } | undefined
   /** The first directory in which only the sticky bit keeps users from removing each other's files. */
   #sticky: string | undefined
   #allowedBytes = UNCOUNTED_BYTES
@@ -105,10 +98,16 @@ export class Listing {
     for (const path of this.#gone.splice(0)) await this.#add(path)
     for (const path of this.#gone) this.#leaveOut(path, 'it was deleted while the directory was read')
     this.isSuspectEmpty = this.#fileCount === 0 && this.#options.choice?.allowsEmpty !== true
-    if (this.isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root })
+    if (this.isSuspectEmpty && this.#hasExcluded) throw fail('source-empty', { path: this.#root, variant: 'excluded' })
+    if (this.isSuspectEmpty) this.#checkEmpty(this.#root)
     const encoded = this.#tree.finish()
     if (typeof encoded === 'string') throw this.#notATree(encoded)
     return encoded
+  }
+
+  /** The entries that were deleted or renamed before they could be read. */
+  get vanished(): string[] {
+    return this.#gone.map((path) => this.#fullPath(path))
   }
 
   /** The memory that the listing takes so far. */
@@ -119,19 +118,10 @@ export class Listing {
   /** One sentence for each entry that was left out, with the reason, and one for each kind of thing that may surprise the user. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
-    const suspects = this.#sources === undefined && this.isSuspectEmpty ? [this.#root] : this.#emptySources.slice(0, MAX_WARNINGS)
-    const empty = suspects.map((path) => `${path} has no files, so the members lose theirs. --allow-empty ends this warning.`)
     const leftOut = [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`])]
-    const early = this.#early === undefined ? [] : [earlyTimeWarning(this.#early.path, this.#early.more)]
     const sticky =
       this.#sticky === undefined ? [] : [`Sticky bits are not delivered, as on ${this.#sticky}. Set them on the machines with chmod +t.`]
-    return [
-      ...empty,
-      ...leftOut,
-      ...linkWarnings(this.#sources === undefined ? this.#root : 'their source', this.#outward),
-      ...early,
-      ...sticky,
-    ]
+    return [...leftOut, ...sticky]
   }
 
   async #listRoot(): Promise<void> {
@@ -155,9 +145,13 @@ export class Listing {
       if (isExcluded) continue
       sources.set(name, await realPath(path).catch(rethrow('read-path', path)))
       await this.#list('', [name])
-      const isEmpty = this.#fileCount === before && this.directories.has(sources.get(name)!)
-      if (isEmpty && this.#options.choice?.allowsEmpty !== true) this.#emptySources.push(path)
+      if (this.#fileCount === before && this.directories.has(sources.get(name)!)) this.#checkEmpty(path)
     }
+  }
+
+  /** A receiver knows whether an empty source costs it files, so it usually decides. */
+  #checkEmpty(path: string): void {
+    if (this.#options.choice?.refusesEmpty === true) throw fail('source-empty', { path })
   }
 
   #fullPath(path: string): string {
@@ -169,6 +163,7 @@ export class Listing {
       if (this.#system.isTurnDue()) await new Promise(setImmediate)
       throwIfCancelled(this.#options.signal)
       const path = below === '' ? name : `${below}/${name}`
+      if (name === IGNORE_FILE && below !== '' && !this.#selection.excludes(path, false)) await this.#checkNested(below, path)
       if (!this.#addIfPlain(path)) await this.#add(path)
       const { maxFiles = Infinity } = this.#options
       if (Math.max(this.#directories, this.#tree.count - this.#directories) > maxFiles)
@@ -177,6 +172,14 @@ export class Listing {
       if (this.#tree.problem !== undefined) throw this.#notATree(this.#tree.problem)
       if (this.memoryBytes > this.#allowedBytes) await this.#options.needMemory?.((this.#allowedBytes *= 2))
     }
+  }
+
+  /** Receivers get the rules before the listing, so the rules of an ignore file in a subdirectory must be in the order already. */
+  async #checkNested(directory: string, path: string): Promise<void> {
+    const where = this.#fullPath(path)
+    if ((await nestedRules(where, directory)).every((rule) => this.#options.choice?.rules?.includes(rule))) return
+    const ways = `Give --exclude-from the ${IGNORE_FILE} at the top, which brings those below it, or exclude this file`
+    throw fail('rules-unusable', { where, reason: `only the one at the top of a source applies by itself. ${ways}` })
   }
 
   /**
@@ -215,6 +218,8 @@ export class Listing {
         names = await this.#choose(path, full)
       } catch (error) {
         this.#way.length = depth
+        // The kind of an entry that is gone is not known, so a rule for either kind excludes it.
+        if (isGone(error) && (this.#selection.excludes(path, false) || this.#selection.excludes(path, true))) return
         if (isGone(error)) return void this.#gone.push(path)
         if (look === MAX_LOOKS || !isAnotherKind(error)) throw fromErrno(error, { doing: 'read-path', path: full })
       }
@@ -265,7 +270,6 @@ export class Listing {
     } else if (stats.isSymbolicLink()) {
       const target = pathFromBytes(await readlink(nativePath(full), { encoding: 'buffer' })).replaceAll(sep, '/')
       this.#addEntry('symlink', path, stats, 0, target)
-      if (leadsOutside(this.#sources === undefined ? path : path.slice(path.indexOf('/') + 1), target)) this.#outward.push(path)
     } else this.#leaveOut(path, `it is a ${stats.isSocket() ? 'socket' : stats.isFIFO() ? 'pipe' : 'device'}`)
     return []
   }
@@ -274,8 +278,7 @@ export class Listing {
     const mode = kind === 'symlink' ? 0o777 : sentMode(this.#fullPath(path), kind, Number(stats.mode))
     const entry: TreeEntry = { kind, path, mode, bytes }
     if (target !== undefined) entry.target = target
-    if (this.#options.hasTimes) entry.modifiedAtUs = Math.max(0, Number(stats.mtimeNs / 1000n))
-    if (this.#options.hasTimes && stats.mtimeNs < 0n) (this.#early ??= { path: this.#fullPath(path), more: -1 }).more++
+    if (this.#options.hasTimes) entry.modifiedAtUs = sentTimeUs(Number(stats.mtimeNs / 1000n))
     if (kind === 'directory' && (stats.mode & STICKY) !== 0n && (mode & 0o022) !== 0) this.#sticky ??= this.#fullPath(path)
     this.#tree.add(entry)
     if (kind !== 'directory' && path !== IGNORE_FILE) this.#fileCount++
@@ -288,13 +291,6 @@ export class Listing {
   #leaveOut(path: string, reason: string): void {
     if (++this.#leftOut <= MAX_WARNINGS) this.#warnings.push(`${this.#fullPath(path)} was left out: ${reason}.`)
   }
-}
-
-function linkWarnings(root: string, links: readonly string[]): string[] {
-  if (links.length === 0) return []
-  const more = links.length > MAX_NAMED_LINKS ? ` and ${links.length - MAX_NAMED_LINKS} more` : ''
-  const names = links.toSorted().slice(0, MAX_NAMED_LINKS).join(', ')
-  return [`Links that lead out of ${root} are delivered as links: ${names}${more}. --copy-links delivers their targets.`]
 }
 
 /** Whether an error means that the entry has just changed its kind, for example to a link, a socket or a file. */

@@ -22,6 +22,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { decodeTree, isWireError, type TreeEntry } from '../../../../core/content/index.ts'
 import { isPolycastError } from '../../../base/errors.ts'
 import type { SourceChoice } from '../../../base/source-choice.ts'
@@ -33,6 +34,9 @@ async function folderFor(t: { after: (clean: () => Promise<void>) => void }): Pr
   t.after(() => rm(folder, { recursive: true, force: true }))
   return folder
 }
+
+const OPTIONS = { hasTimes: false, signal: new AbortController().signal }
+const LINUX = { skip: process.platform !== 'linux' }
 
 function opened(folder: string, hasTimes: boolean = false): Promise<TreeStream> {
   return openTree(folder, { hasTimes, signal: new AbortController().signal })
@@ -78,14 +82,14 @@ test('a sticky directory that others may write gets a warning, because it arrive
   assert.match((await chosen(folder, {})).warnings.join(), /^Sticky bits are not delivered, as on \/.*\/spool\./)
 })
 
-test('a directory without files gets a warning, unless the order allows it', async (t) => {
+test('a directory without files is left to the receivers, unless one is too old to judge it', async (t) => {
   const folder = await folderFor(t)
   await mkdir(join(folder, 'assets'))
-  assert.match((await chosen(folder, {})).warnings.join(), /has no files, so the members lose theirs/)
-  assert.deepEqual((await chosen(folder, { allowsEmpty: true })).warnings, [])
+  assert.deepEqual((await chosen(folder, {})).warnings, [])
+  await assert.rejects(chosen(folder, { refusesEmpty: true }), failsWith('source-empty'))
 })
 
-test('links that lead outside are named, or are replaced by their targets', async (t) => {
+test('links that lead outside stay links, or are replaced by their targets', async (t) => {
   const folder = await folderFor(t)
   const source = join(folder, 'source')
   for (const name of ['source', 'blobs']) await mkdir(join(folder, name))
@@ -93,7 +97,7 @@ test('links that lead outside are named, or are replaced by their targets', asyn
   await symlink('../blobs/a', join(source, 'file'))
   await symlink(join(folder, 'blobs'), join(source, 'folder'))
   await symlink('folder/../file', join(source, 'inner'))
-  assert.match((await chosen(source, {})).warnings.join(), /as links: file, folder\. --copy-links/)
+  assert.deepEqual(await chosen(source, {}), { paths: ['file@', 'folder@', 'inner@'], text: '', warnings: [] })
   await assert.rejects(chosen(source, { copiesLinks: true }), /inner.*leads nowhere/)
   const copied = await chosen(source, { copiesLinks: true, rules: ['inner'] })
   assert.deepEqual(copied, { paths: ['file', 'folder/', 'folder/a'], text: 'AA', warnings: [] })
@@ -176,7 +180,7 @@ test('the tree has modification times only when they are requested', async (t) =
   }
   assert.deepEqual(
     (await treeOf(true)).map((entry) => entry.modifiedAtUs),
-    [0, 1_766_102_400_250_000, 1_000_000_000],
+    [-5_000_000, 1_766_102_400_250_000, 1_000_000_000],
   )
   assert.ok((await treeOf(false)).every((entry) => entry.modifiedAtUs === undefined))
 })
@@ -247,12 +251,11 @@ test('while files come and go, those that stay are delivered', async (t) => {
   const churning = churn()
   try {
     for (let round = 0; round < 20; round++) {
-      const stream = await opened(folder)
+      const stream = await openTree(folder, { ...OPTIONS, allow: ['source-incomplete', 'source-open'] })
       const tree = decodeTree((await bytesOf(stream)).subarray(0, stream.treeBytes))
       assert.ok(!isWireError(tree))
       assert.equal(tree.filter(({ path }) => path.startsWith('keep')).length, 50)
-      for (const warning of stream.warnings)
-        assert.match(warning, /gone\d.* (was left out: it was deleted while the directory was read|is open for writing, .*)\.$/)
+      for (const warning of stream.warnings) assert.match(warning, /gone\d.* was left out: it was deleted while the directory was read\.$/)
     }
   } finally {
     isOver = true
@@ -343,7 +346,7 @@ test('the files that a delivery is staging in a directory are not sent with it',
   assert.deepEqual(warnings, [`${join(folder, stage)} was left out: a delivery to this machine stages its files in it.`])
 })
 
-test('files that are open for writing get one warning, also among many', { skip: process.platform !== 'linux' }, async (t) => {
+test('files that stay open for writing are refused, also among many, unless they are excluded or allowed', LINUX, async (t) => {
   const folder = await folderFor(t)
   for (let index = 0; index < 300; index++) await writeFile(join(folder, `f${index}`), 'x')
   const writers = [await open(join(folder, 'empty'), 'w'), await open(join(folder, 'f299'), 'a')]
@@ -351,21 +354,45 @@ test('files that are open for writing get one warning, also among many', { skip:
   // Files that change within one tick of the clock get the same ctime, so the writers' files are touched until theirs is later.
   const last = (await stat(join(folder, 'f298'), { bigint: true })).ctimeNs
   for (const writer of writers) while ((await writer.stat({ bigint: true })).ctimeNs <= last) await writer.chmod(0o644)
-  const { warnings, version } = await opened(folder)
-  await Promise.all(writers.map((writer) => writer.close()))
-  assert.match(warnings.join('\n'), /^\S+\/(empty|f299) and 1 more are open for writing, so the members may get them half written\.$/)
-  assert.equal(version, undefined, 'the next order lists the directory again, and warns too')
-  assert.deepEqual((await opened(folder)).warnings, [])
+  t.after(() => Promise.all(writers.map((writer) => writer.close())))
+  await assert.rejects(opened(folder), {
+    code: 'source-open',
+    message: /\/empty, \S+\/f299 open/,
+    advice: /--exclude.*--allow source-open/,
+  })
+  for (const way of [{ choice: { rules: ['empty', 'f299'] } }, { allow: ['source-open'] }])
+    assert.deepEqual((await openTree(folder, { ...OPTIONS, ...way })).warnings, [])
 })
 
-test('dates before 1970 get one warning, and only where times are kept', async (t) => {
+test('live logs are delivered as they are, and a file whose writer finishes soon is delivered whole', LINUX, async (t) => {
   const folder = await folderFor(t)
-  for (const [name, date] of Object.entries({ a: '1965-07-13', b: '1969-12-31', c: '1970-01-01' })) {
-    await writeFile(join(folder, name), name)
-    await utimes(join(folder, name), new Date(date), new Date(date))
+  for (const [name, flags] of Object.entries({ 'app.log': 'w', 'app.log.2026-01-31': 'a', access_log: 'a', 'nohup.out': 'a' })) {
+    const log = await open(join(folder, name), flags)
+    t.after(() => log.close())
   }
-  assert.deepEqual((await opened(folder, true)).warnings, [
-    `--times cannot keep dates before 1970, so ${folder}/a and 1 more are dated 1970-01-01 on the members.`,
-  ])
-  assert.deepEqual((await opened(folder)).warnings, [])
+  const dump = await open(join(folder, 'dump.sql'), 'a')
+  await dump.write('half')
+  const system = new QuickFiles()
+  const namesIn = system.namesIn.bind(system)
+  let finished: Promise<void> | undefined
+  system.namesIn = (directory) => {
+    finished ??= delay(200).then(() => dump.write(' and half').then(() => dump.close()))
+    return namesIn(directory)
+  }
+  const stream = await openTree(folder, { ...OPTIONS, system })
+  assert.deepEqual([(await bytesOf(stream)).toString('latin1', stream.treeBytes), stream.warnings], ['half and half', []])
+})
+
+test('a directory is listed again if an entry vanishes, and refused if that goes on, unless the entry is excluded', async (t) => {
+  const folder = await folderFor(t)
+  await writeFile(join(folder, 'kept'), 'x')
+  const vanishing = (times: number): QuickFiles => {
+    const system = new QuickFiles()
+    const namesIn = system.namesIn.bind(system)
+    system.namesIn = (directory) => [...namesIn(directory), ...(times-- > 0 ? ['gone'] : [])]
+    return system
+  }
+  assert.deepEqual((await openTree(folder, { ...OPTIONS, system: vanishing(2) })).warnings, [])
+  await assert.rejects(openTree(folder, { ...OPTIONS, system: vanishing(Infinity) }), { code: 'source-incomplete', message: /\/gone\.$/ })
+  assert.deepEqual((await openTree(folder, { ...OPTIONS, system: vanishing(Infinity), choice: { rules: ['gone'] } })).warnings, [])
 })

@@ -166,13 +166,31 @@ test('a source that was read in ranges before is read as one stream if it has no
 test('an FTP download resumes at the first missing byte if the version is the same', async (t) => {
   const server = await FtpServer.start()
   t.after(() => server.close())
-  const partsVersion = JSON.stringify({ kind: 'ftp', totalBytes: BYTES.length, modified: '20200101000000' })
+  const partsVersion = JSON.stringify({ kind: 'ftp', totalBytes: BYTES.length, modified: '20200101123456' })
   const input = { url: server.url('a').href, parts: ['part'], partsVersion }
-  server.put('a', BYTES, '20200101000000')
+  server.put('a', BYTES, '20200101123456')
   assert.deepEqual(await read(t, input), ['stream', BYTES.length - 5 * MIB])
   server.put('a', BYTES, '20200101000001')
   assert.deepEqual(await read(t, input), ['stream', BYTES.length])
   assert.deepEqual(server.offsets, [5 * MIB - 1024, 0])
+})
+
+test('parts with a fixed date are not continued, since they may be of another build', async (t) => {
+  const { etag: _etag, ...nameless } = SERVED
+  for (const [date, bytes] of [
+    [0, BYTES.length],
+    [1_600_000_123_000, BYTES.length - HELD_BYTES],
+  ] as const) {
+    const lastModified = new Date(date)
+    const server = await serverOf(t, serve({ ...nameless, lastModified }))
+    const partsVersion = JSON.stringify({
+      kind: 'http',
+      lastModified: lastModified.toUTCString(),
+      isDateStrong: true,
+      totalBytes: BYTES.length,
+    })
+    assert.deepEqual(await read(t, { url: server.url('/a').href, parts: ['part'], partsVersion }), ['ranges', bytes])
+  }
 })
 
 async function prefixOf(t: TestContext): Promise<{ server: UnrulyServer; url: string; listing: Listing }> {

@@ -8,7 +8,7 @@ import type { Priority } from '../../../../core/lib/priority.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { awakeClock } from '../../../base/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
-import { isRedirectedElsewhere, parseValidator } from '../../sources/http-identity.ts'
+import { isRedirectedElsewhere, parseValidator, restsOnFixedDate } from '../../sources/http-identity.ts'
 import { DEFAULT_MEDIA_TYPE, showUrl } from '../../sources/location.ts'
 import type { Listing } from '../../sources/kinds/listed-source.ts'
 import { MIN_RANGED_BYTES, type DownloadPlan, type RemoteObject } from '../../sources/ranges/download-plan.ts'
@@ -85,6 +85,8 @@ const SLOW_HEAD_MS = 5000
  */
 const NEW_FILE_MS = 10 * 60_000
 
+const MAY_BE_CUT = 'was sent without a length, so a broken connection would look like its end. Only a digest can show that it is whole.'
+
 /** The opening of one URL. */
 class UrlOpening {
   readonly #host: UrlInputsHost
@@ -153,12 +155,15 @@ class UrlOpening {
     const { validator = '' } = opened
     const version = rangeVersionOf(validator)
     const isOtherFile = isRedirectedElsewhere(parseValidator(partsVersion ?? ''), parseValidator(validator))
-    const isContinued = version !== undefined && !isOtherFile && isDeepStrictEqual(version, rangeVersionOf(partsVersion))
+    // Parts with a fixed date may be of another build.
+    const isDoubtful = required === undefined && restsOnFixedDate(parseValidator(validator))
+    const isContinued = version !== undefined && !isOtherFile && !isDoubtful && isDeepStrictEqual(version, rangeVersionOf(partsVersion))
     const parts = isContinued ? await this.#heldParts() : []
     if (version === undefined) meter.gaveNoRanges()
     if (version === undefined || !(await this.#turnsToRanges(opened, version, parts))) {
       const chunks = this.#metered(watched(opened, onOtherVersion))
-      return { stream: { ...opened, chunks, treeBytes: 0 }, location, version: () => opened.validator }
+      const warnings = opened.mayBeCut === true ? [`${location} ${MAY_BE_CUT}`] : []
+      return { stream: { ...opened, chunks, treeBytes: 0, warnings }, location, version: () => opened.validator }
     }
     let last: Pick<SourceStream, 'validator'> = opened
     const stream: RemoteObject['stream'] = (offset, signal) =>

@@ -11,10 +11,10 @@ import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
 import { fromErrno, rethrow } from '../../../base/errno.ts'
 import { fail } from '../../../base/errors.ts'
-import { ownTimeWarnings } from '../../sources/early-times.ts'
-import { ownWriterWarnings } from '../../sources/open-sources.ts'
+import { refuseOpenFile, untilFileClosed } from '../../sources/open-sources.ts'
 import { openFileSource } from '../../sources/file-source.ts'
 import { sentMode } from '../../sources/sent-mode.ts'
+import { sentTimeMs } from '../../sources/sent-time.ts'
 import { isUntouched } from '../../sources/steady-file.ts'
 import { blake3 } from '../blake3.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
@@ -25,7 +25,7 @@ import type { ListOptions } from '../publishing/tree-source-listing.ts'
 import { openTree, type TreeStream } from '../publishing/tree-source.ts'
 
 /** Aborting the signal closes all files. */
-type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'maxFiles' | 'signal'>
+type SourceOptions = Pick<ListOptions, 'hasTimes' | 'choice' | 'allow' | 'maxFiles' | 'signal'>
 
 /** For a single file, `tree` is empty. */
 interface Stream extends Pick<TreeStream, 'totalBytes' | 'tree' | 'files' | 'warnings'> {
@@ -47,14 +47,15 @@ export class UploadSource {
     this.#listed = listed
   }
 
-  /** Lists a path. Errors: path-…, link-not-copied, source-empty, cancelled. */
+  /** Lists a path. Errors: path-…, link-not-copied, source-empty, source-open, source-incomplete, cancelled. */
   static async open(path: string, options: SourceOptions): Promise<UploadSource> {
+    await untilFileClosed(path, options)
     const found = await stat(nativePath(path)).catch(rethrow('read-path', path))
     const mode = sentMode(path, found.isDirectory() ? 'directory' : 'file', found.mode)
-    const attributes = { mode, modifiedAtMs: Math.max(0, found.mtimeMs) }
+    const attributes = { mode, modifiedAtMs: sentTimeMs(found.mtimeMs, options.hasTimes) }
     const listed = await streamOf(path, found.isDirectory(), options)
-    const warnings = [...listed.warnings, ...(await ownWriterWarnings(path)), ...(options.hasTimes ? await ownTimeWarnings(path) : [])]
-    return new UploadSource(path, attributes, options, { ...listed, warnings })
+    await refuseOpenFile(path, options)
+    return new UploadSource(path, attributes, options, listed)
   }
 
   get isTree(): boolean {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { networkInterfaces } from 'node:os'
 import { buffer } from 'node:stream/consumers'
 import { test, type TestContext } from 'node:test'
+import { withDateBelieved } from '../fixed-dates.ts'
 import type { HttpSourceOptions } from '../http-source.ts'
 import { proxySettings } from '../proxies/proxy.ts'
 import { CERTIFICATE } from '../testing/certificate.ts'
@@ -210,8 +211,8 @@ test('a young file is read only after the second of its last change has passed',
     }
     return createFtpSource(server.url('a.bin'), {}, { schedule })
   }
-  server.put('a.bin', OTHER, '22000101000000')
-  const { validator, chunks } = await sourceThat(() => server.put('a.bin', BYTES, '22000101000000')).open({ signal })
+  server.put('a.bin', OTHER, '22000101000100')
+  const { validator, chunks } = await sourceThat(() => server.put('a.bin', BYTES, '22000101000100')).open({ signal })
   assert.ok((await buffer(chunks)).equals(BYTES))
   assert.equal(await sourceThat(assert.fail).openIfChanged(validator!, { signal }), undefined)
   let second = 0
@@ -282,4 +283,18 @@ test('both connections go through the proxy of ftp_proxy, and not through that o
   await assertGives(server.url('a.bin', 'ftps'), through('all_proxy'))
   proxy.says = 'HTTP/1.1 200 OK\r\n\r\n554 Greeted in the same packet\r\n'
   await assert.rejects(fetchFrom(server.url('a.bin'), through('ftp_proxy')), { message: /Greeted in the same packet/ })
+})
+
+test('a file with a fixed date is read again, since a new build may have the same length', async (t) => {
+  const server = await serverFor(t)
+  server.put('a.bin', BYTES, '19800101000000')
+  const source = createFtpSource(server.url('a.bin'), QUICK)
+  const old = await source.open({ signal })
+  await buffer(old.chunks)
+  server.put('a.bin', OTHER, '19800101000000')
+  assert.equal(await source.openIfChanged(withDateBelieved(old.validator!), { signal }), undefined)
+  const changed = await source.openIfChanged(old.validator!, { signal })
+  const parts = []
+  for await (const part of changed!.chunks) parts.push(Buffer.from(part))
+  assert.ok(Buffer.concat(parts).equals(OTHER))
 })

@@ -16,6 +16,7 @@ import { fail, type PolycastError } from '../../../base/errors.ts'
 import { awakeClock, type Clock } from '../../../base/time/clock.ts'
 import { pause } from '../../../base/waiting.ts'
 import { throwIfCancelled } from '../cancel.ts'
+import { isFixedDate } from '../fixed-dates.ts'
 import { withDefaults, type HttpSourceOptions } from '../http-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../location.ts'
 import { TransientError } from '../network-failure.ts'
@@ -24,6 +25,8 @@ import type { OpenOptions, SourceStream, Validator, VersionedSource } from '../s
 import { parseFtpLocation, type FtpLocation } from './ftp-location.ts'
 import { FtpSession, RestartError, type FileFacts, type Transfer } from './ftp-session.ts'
 
+/** For the flag see `withDateBelieved`. */
+type HeldFacts = FileFacts & { readonly isDateBelieved?: true }
 type Timers = Pick<Clock, 'schedule'>
 
 /** A resumed transfer repeats at most this much, for the comparison. */
@@ -93,7 +96,7 @@ class FtpFetch {
     const first = await this.#retrying.result(async () => {
       const session = await this.#logIn()
       const found = await session.facts()
-      if (held !== undefined && versionOf(found) === held) return undefined
+      if (held !== undefined && isHeld(found, factsOf(held))) return undefined
       this.#facts = given ?? (await this.#settled(session, found))
       if (given !== undefined) this.#requireSame(found)
       return this.#retrieve(session)
@@ -217,13 +220,22 @@ function versionOf({ totalBytes, modified }: FileFacts): Validator | undefined {
 }
 
 /** Undefined for a validator of another kind of source. */
-function factsOf(validator: Validator): FileFacts | undefined {
+function factsOf(validator: Validator): HeldFacts | undefined {
   const value = parseJson(validator) as (FileFacts & { kind?: unknown }) | null | undefined
   return value?.kind === 'ftp' ? value : undefined
 }
 
+/** Whether the file is known to be the held version. A fixed date does not show that. */
+function isHeld(found: FileFacts, held: HeldFacts | undefined): boolean {
+  return held !== undefined && versionOf(found) === versionOf(held) && (held.isDateBelieved === true || !isFixedDate(timeOf(found)))
+}
+
 /** A time in the future, or one that cannot be read, counts as young. */
-function isYoung({ modified = '' }: FileFacts): boolean {
-  const at = Date.parse(modified.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?$/, '$1-$2-$3T$4:$5:$6Z'))
+function isYoung(facts: FileFacts): boolean {
+  const at = timeOf(facts)
   return Number.isNaN(at) || Date.now() - at < YOUNG_MS
+}
+
+function timeOf({ modified = '' }: FileFacts): number {
+  return Date.parse(modified.replace(/^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)(?:\.\d+)?$/, '$1-$2-$3T$4:$5:$6Z'))
 }

@@ -103,7 +103,7 @@ test('the next try of a gzip file reuses the unpacked bytes that have arrived', 
   await assert.rejects(host.send('data', 'data', { order, watch: { sent } }), { code: 'ssh-lost' })
   const { receivedBytes } = await host.send('data', 'data', ALWAYS)
   assert.ok(receivedBytes < packed(added).length - MIB / 2, String(receivedBytes))
-  assert.deepEqual(fs.readdirSync(host.home).toSorted(), ['cache', 'data'])
+  assert.deepEqual(fs.readdirSync(host.home).toSorted(), ['.local', 'cache', 'data'])
   assert.ok(fs.readFileSync(host.at('data')).equals(newer))
 })
 
@@ -157,6 +157,6 @@ test('an update that is cut off leaves the older file, and the next try goes on 
   })
   assert.ok(fs.readFileSync(host.at('data')).equals(OLDER))
   const { receivedBytes } = await host.send('data', 'data', ALWAYS)
-  assert.deepEqual([receivedBytes, fs.readdirSync(host.home).toSorted()], [200_000 - 64 * 1024, ['cache', 'data']])
+  assert.deepEqual([receivedBytes, fs.readdirSync(host.home).toSorted()], [200_000 - 64 * 1024, ['.local', 'cache', 'data']])
   assert.ok(fs.readFileSync(host.at('data')).equals(newer))
 })

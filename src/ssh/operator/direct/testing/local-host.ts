@@ -31,14 +31,16 @@ import { DirectSource } from '../direct-source.ts'
  */
 export type Tools = 'gnu' | 'busybox' | 'bsd' | 'least'
 
-export interface LocalWish extends Partial<Pick<SendOrder, 'placing' | 'exclude' | 'createDirectories'>> {
+export interface LocalWish extends Partial<
+  Pick<SendOrder, 'placing' | 'exclude' | 'createDirectories' | 'allow' | 'sources' | 'typedSource'>
+> {
   readonly order?: Partial<DirectOrder>
   readonly watch?: Partial<DirectWatch>
 }
 
 export const NOBODY = 65_534
 const LEAST = 'cat mkdir rmdir mv rm ln chmod chown chgrp ls touch readlink sync id uname dd df grep sleep'.split(' ')
-const USUAL = [...LEAST, 'head', 'tar', 'gzip', 'sed', 'tail', 'setsid', 'split', 'cksum', 'xargs', 'cut']
+const USUAL = [...LEAST, 'head', 'tar', 'gzip', 'sed', 'tail', 'setsid', 'split', 'cksum', 'xargs', 'cut', 'od']
 /** By stat(1) of FreeBSD and macOS. */
 const BSD_STAT = `[ "$1" = -f ] || exit 1
 format=$(printf %s "$2" | sed 's/%Xp/%f/; s/%z/%s/; s/%l /%h /; s/%Fm/%.9Y/; s/%Fc/%.9Z/; s/%N/%n/'); shift 2
@@ -112,7 +114,7 @@ export class LocalHost {
     const [path, over] = [join(this.sources, name), new AbortController()]
     try {
       await shell.logIn()
-      const source = await DirectSource.open({ source: path, selector: 'all', ...wish }, statSync(path).isDirectory(), over.signal)
+      const source = await DirectSource.open({ source: path, selector: 'all', dest, ...wish }, statSync(path).isDirectory(), over.signal)
       const place = {
         dest,
         name: basename(path),
@@ -134,7 +136,7 @@ export class LocalHost {
       const nothing = async (): Promise<void> => undefined
       const idle = {
         prefersAgent: nothing,
-        avoidsRace: nothing,
+        avoidsRace: async () => true,
         waitsFor: () => undefined,
         planned: nothing,
         sent: nothing,

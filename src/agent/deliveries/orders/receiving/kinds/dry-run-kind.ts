@@ -3,6 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { decodeFingerprints, type Fingerprints } from '../../../../../outputs/dry-run/fingerprints.ts'
 import { lookAt } from '../../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../../outputs/native-path.ts'
+import type { Preview } from '../../../../../outputs/placing.ts'
 import { plainName } from '../../../../../outputs/plain-name.ts'
 import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
 import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
@@ -14,13 +15,15 @@ import { wordedFailure } from '../../../../base/output-failure.ts'
 import { orCancelled } from '../../../contents/content-fetcher.ts'
 import type { Sealed } from '../../../contents/content-publisher.ts'
 import { previewHostOf } from '../../../../transfer/data-plane/preview-host.ts'
-import { barePath, checkShared } from '../../../releases/shared-paths.ts'
+import { previewShared, previewSwitch } from '../../../releases/release-preview.ts'
+import { receivedPlacing } from '../../allowed-hazards.ts'
 import type { InboundRecord } from '../../ledger/ledger-records.ts'
-import { deliveredRecords } from '../audit.ts'
+import { deliveredRecords, rescuing } from '../audit.ts'
 import { resolveWithin } from '../destination.ts'
 import { wantedPath } from '../wanted-path.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { Fetched, Outcome, ReceivingParts } from '../order-kind.ts'
+import { isInPlace } from '../own-source.ts'
 import { checkPlace } from '../place-checks.ts'
 
 const READ_BYTES = 4 * 1024 * 1024
@@ -44,17 +47,32 @@ async function previewFor(parts: ReceivingParts, record: InboundRecord, content:
   // A dry run plans every entry, but carries out none.
   await memory.need(content.totalBytes + listBytes(entries, entries / 2))
   const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
-  await checkShared(path, record.steps?.shared ?? [], prints.tree ?? [])
+  // A delivery writes nothing where the destination is its own source.
+  if (await isInPlace(parts, record.id, path)) return { path, preview: unchangedPreview(prints) }
+  const releases = record.steps?.isRelease === true ? await parts.releases() : undefined
+  const [place, sharing] = [
+    { path, roots: request.roots ?? parts.destRoots },
+    { ...record.steps, placing: record.placing ?? {} },
+  ]
+  if (releases !== undefined) request.spared = await previewShared(releases, place, sharing, prints.tree)
   const { attributes } = record
   const host = { ...(await previewHostOf(parts.dataPlane, parts.dataDirectory)), records: deliveredRecords(parts) }
   try {
     const { preview, refusal } = await previewOutput(prints, dest, { ...request, ...(attributes && { attributes }) }, host)
+    if (releases !== undefined && preview.written.count + preview.replaced.count > 0) await previewSwitch(releases, place, sharing)
     // The quota error takes precedence, as in a real delivery, which fetches before it plans.
     const error = (await quotaRefusal(parts, prints.totalBytes)) ?? (refusal && wordedFailure(refusal, dest))
     return { path, preview, ...(error && { status: 'failed', error: serialiseError(error) }) }
   } catch (error) {
     throw wordedFailure(error, dest)
   }
+}
+
+function unchangedPreview({ tree }: Fingerprints): Preview {
+  const none = { count: 0, paths: [] }
+  let unchanged = tree === undefined ? 1 : 0
+  for (let index = 0; index < (tree?.count ?? 0); index++) if (tree!.kindAt(index) !== 'directory') unchanged++
+  return { written: none, replaced: none, adjusted: none, removed: none, unchanged, lackingBytes: 0 }
 }
 
 /**
@@ -74,7 +92,8 @@ async function chooseDestination(
   isTree: boolean,
 ): Promise<{ path: string; dest: string; request: PreviewRequest }> {
   const { destRoots } = parts
-  const { steps, placing = {}, within } = record
+  const { steps, within } = record
+  const placing = receivedPlacing(record)
   const isRelease = steps?.isRelease === true
   const place = await resolveWithin(parts, { ...record, isTree, createDirectories: false }, within).catch((error: unknown) => {
     if (!record.createDirectories || !isPolycastError(error, 'dest-missing-directory')) throw error
@@ -85,14 +104,14 @@ async function chooseDestination(
   }
   const { path, roots } = place
   await checkPlace(parts, record, place, isTree)
-  if (!isRelease) return { path, dest: path, request: { roots, placing } }
+  if (!isRelease) return { path, dest: path, request: { roots, placing, ...parts.login?.lists, ...rescuing(parts, placing) } }
   // A release is compared with the one in use, which it replaces as a whole. Before the first release there is no such link.
   const name = plainName(record.name)
   const folder = await realPath(join(path, CURRENT)).catch(() => undefined)
   if (folder === undefined) return { path, dest: await firstMissing(join(path, RELEASES, 'new')), request: { placing, name } }
-  const spared = (steps.shared ?? []).map(barePath)
-  const request = { roots, isRelease, isComparison: true, spared, placing: { ...placing, replace: false, delete: true } }
-  return { path, dest: isTree ? folder : join(folder, name), request }
+  const request = { roots, isRelease, isComparison: true, placing: { ...placing, replace: false, delete: true } }
+  const dest = isTree ? folder : join(folder, name)
+  return { path, dest, request: { ...request, similar: [dest] } }
 }
 
 /** The outermost missing name on the way to a path. Writing there takes the same permissions and room as writing to the path. */

@@ -15,6 +15,7 @@ export function imagesKind(content: OrderContent, images: readonly SentImage[]):
         contentId,
         images,
         load: record.steps?.load,
+        allow: record.placing?.allow,
         given: { id: record.id, from: record.origin.name, rank: record.rank ?? 0 },
         priority: record.priority,
         signal,

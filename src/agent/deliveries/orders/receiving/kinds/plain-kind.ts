@@ -5,21 +5,24 @@ import type { ReleasePlace } from '../../../releases/releases.ts'
 import { checkFile } from '../file-check.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { OrderKind, Outcome } from '../order-kind.ts'
+import { isInPlace } from '../own-source.ts'
 
 export function plainKind(content: OrderContent): OrderKind {
   const { dataPlane, writes } = content.parts
   const check = content.record.steps?.check
   let dest: ReleasePlace | undefined
+  let isSource = false
   return {
     async prepare() {
       dest = await content.checkRoom()
+      isSource = await isInPlace(content.parts, content.record.id, dest.path)
       await content.prepareUpdate(dest.path)
       return dest.path
     },
     async fetch() {
       // A directory that is replaced whole is written anew, so no file at the destination stays.
       const fetching = content.fetch({ dest: content.record.placing?.replace === true ? undefined : dest?.path })
-      if (dest !== undefined) content.stageEarly(dest)
+      if (dest !== undefined && !isSource) content.stageEarly(dest)
       const { contentId } = await fetching
       const writesAtFetch = writes.count
       const place = await content.resolve()
@@ -31,7 +34,9 @@ export function plainKind(content: OrderContent): OrderKind {
           isGone: async () => writes.count !== writesAtFetch && (await dataPlane.content(contentId))?.state !== 'complete',
           ...(check !== undefined && { before: () => checkFile(content, check, place.path, contentId) }),
           async apply(spared) {
-            const files = await content.write(contentId, place, spared)
+            const files = (await isInPlace(content.parts, content.record.id, place.path))
+              ? undefined
+              : await content.write(contentId, place, spared)
             return { contentId, path: place.path, ...(files === undefined ? {} : { files }) }
           },
           runHook: () => runHook(content, place.path, contentId),

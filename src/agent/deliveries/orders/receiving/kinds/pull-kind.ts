@@ -9,7 +9,7 @@ export function pullKind(content: OrderContent, image: OrderedImage): OrderKind 
   return {
     async fetch() {
       const images = await parts.images()
-      const outcome = await images.fetch({
+      await images.fetch({
         id: record.id,
         // A pull may be resumed long after its offer, so the time since then is added to the age of the registry's answer.
         image: { ...image, ageMs: image.ageMs + Math.max(0, parts.time.now() - record.receivedAt) },
@@ -19,7 +19,7 @@ export function pullKind(content: OrderContent, image: OrderedImage): OrderKind 
         signal,
         count: (counts) => (content.progress = { ...content.progress, ...counts }),
       })
-      return { outcome }
+      return {}
     },
   }
 }

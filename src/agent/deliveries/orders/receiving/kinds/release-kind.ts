@@ -80,8 +80,8 @@ export async function abandon({ parts, record }: OrderContent): Promise<void> {
   if (place !== undefined) await (await parts.releases()).abandon(place, record.id)
 }
 
-export function outcomeOf({ error, warning, ...switched }: Switched, files?: PlacedFiles): Outcome {
-  const outcome = { ...switched, ...(warning !== undefined && { files: withWarnings(files, [warning]) }) }
+export function outcomeOf({ error, warnings, ...switched }: Switched, files?: PlacedFiles): Outcome {
+  const outcome = { ...switched, ...(warnings && { files: withWarnings(files, warnings) }) }
   return error === undefined ? outcome : { status: 'failed', error: serialiseError(error), ...outcome }
 }
 
@@ -90,8 +90,8 @@ function withWarnings(files: PlacedFiles | undefined, warnings: readonly string[
 }
 
 export function releaseOrderOf({ record }: OrderContent, contentId: string, isTree: boolean): ReleaseOrder {
-  const { id: deliveryId, name, placing, steps } = record
-  return { ...steps, deliveryId, contentId, name, isTree, ...(placing && { placing }) }
+  const { id: deliveryId, name, placing, steps, isRepair } = record
+  return { ...steps, deliveryId, contentId, name, isTree, ...(placing && { placing }), ...(isRepair && { isRepair }) }
 }
 
 function samplesOf(content: OrderContent, { contentId, isTree }: ReleaseOrder, totalBytes: number): ReadSamples {
