@@ -126,7 +126,7 @@ async function startAgents(cluster, count, upstreams) {
 }
 
 async function variablesOf(agent) {
-  return JSON.parse((await agent.cli('cache', 'env', '--json')).stdout).variables
+  return JSON.parse((await agent.cli('cache', 'env', '--json', '--allow', 'index-replaced')).stdout).variables
 }
 
 /** Times a script in a new home directory, so that the client's own cache is empty. */

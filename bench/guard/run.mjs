@@ -14,7 +14,7 @@ import { startAgents, stop, wrongCopies } from '../bed.mjs'
 import { program, SUBJECT_OPTIONS } from '../subject.mjs'
 import { touchMemory } from '../touched-memory.mjs'
 
-const LAST_RELEASE = 'ffe55930'
+const LAST_RELEASE = '9d5d2aee'
 const MAX_RATIO = 1.05
 /** Short deliveries vary more, so they get more turns. */
 const ROWS = [

@@ -50,6 +50,17 @@ export async function oneByOne(rounds, subscribers, gapMs) {
 
 // ---- Polycast ---------------------------------------------------------------------
 
+/** Each publisher waits for the answer to one message before it sends the next. */
+export async function eachAwaited(messages, publishers, api = '127.0.0.1:7948') {
+  const all = await Promise.all(Array.from({ length: publishers }, () => connect({ api })))
+  let left = messages
+  await Promise.all(
+    all.map(async (topics) => {
+      while (left-- > 0) await topics.publish('T', PAYLOAD)
+    }),
+  )
+}
+
 export async function polycast(subscribers, api = '127.0.0.1:7948') {
   const topics = await connect({ api })
   publish = (messages) => {

@@ -12,11 +12,17 @@ const { values, positionals } = parseArgs({
 const CLIENTS = new URL('clients.mjs', import.meta.url)
 const FLAGS = ['play-bind 0.0.0.0:7950', 'play-topics T', ...values.set]
 /** Each with the number of agents beside the publisher's. */
-const PARTS = { nodes: [toNodes, 3], local: [toLocalClients, 0], sockets: [toWebSockets, 0], delay: [toTheLast, Number(values.nodes) - 1] }
+const PARTS = {
+  disk: [toDisk, 0],
+  nodes: [toNodes, 3],
+  local: [toLocalClients, 0],
+  sockets: [toWebSockets, 0],
+  delay: [toTheLast, Number(values.nodes) - 1],
+}
 
 for (const part of positionals.length > 0 ? positionals : Object.keys(PARTS)) {
   const [measure, n] = PARTS[part]
-  await onBed([String(Math.max(1, n)), '--rate', 'none'], '/dev/shm', async ({ directory, processes }) => {
+  await onBed([String(Math.max(1, n)), '--rate', 'none'], part === 'disk' ? '/var/tmp' : '/dev/shm', async ({ directory, processes }) => {
     const addresses = addressesOfHosts()
     await startAgents({ n, addresses, directory, flags: FLAGS, agents: processes })
     const start = (k, ...argv) => processes[processes.push({ child: onHost(k, argv) }) - 1]
@@ -64,6 +70,21 @@ async function* toNodes({ agents, client, start }) {
   const before = await total(1)
   const used = await cost([[], [writer, ...readers]], () => total(6))
   yield { tool: 'ddsperf', ...perDelivery(used, used.result - before, 3) }
+}
+
+async function* toDisk({ client }) {
+  const publisher = client(0)
+  await publisher.call('polycast', 0)
+  const works = [
+    ['bursts', 1e7, (messages) => publisher.call('flood', messages)],
+    ['one publisher', 1000, (messages) => publisher.call('eachAwaited', messages, 1)],
+    ['64 publishers', 6400, (messages) => publisher.call('eachAwaited', messages, 64)],
+  ]
+  for (const [work, messages, run] of works) {
+    await run(messages / 10)
+    const { seconds, machine } = await cost([], () => run(messages))
+    yield { work, per_s: Math.round(messages / seconds), machine }
+  }
 }
 
 async function startNats(start) {

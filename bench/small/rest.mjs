@@ -62,7 +62,7 @@ async function deliver({ api }, bytes) {
   writeFileSync(path, randomBytes(bytes))
   const before = agents.map(cpuMs)
   const begunAt = performance.now()
-  const body = JSON.stringify({ source: path, selector: 'all', dest: 'file' })
+  const body = JSON.stringify({ source: path, selector: 'all', here: false, dest: 'file' })
   const answer = await fetch(`${api}/v1/deliveries?reply=end`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })
   const delivery = await answer.json()
   if (delivery.state !== 'done') throw new Error(JSON.stringify(delivery))

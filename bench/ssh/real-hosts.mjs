@@ -48,7 +48,7 @@ async function compare(options) {
   const complain = (error) => {
     say(`NOT MEASURED: ${error.body?.message ?? error.message}\n`)
   }
-  const targets = await listedTargets({ note: say }, { ssh: [options.real] }).catch(complain)
+  const targets = await listedTargets({ ssh: [options.real] }, say).catch(complain)
   if (targets === undefined) return 2
   const bench = new RealHosts(targets, options)
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => bench.stop())

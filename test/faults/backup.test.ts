@@ -47,7 +47,7 @@ test('a node comes back from its backup', async (t) => {
   const cached = await cluster.file('cached', sampleBytes('cached', 50_000))
   await s.send(cached, { selector: 'name=n1', dest: 'cached' })
   await succeeded(s.cli('tags', '--set', 'canary=yes'))
-  const waiting = { selector: 'name=late', timeoutMs: 3_600_000 }
+  const waiting = { selector: 'name=late', timeoutMs: 3_600_000, allow: ['selector-unmatched'] } as const
   const cancelled = await s.begin(cached, { ...waiting, dest: 'cancelled' })
   const wanted = await s.begin(first.contentId!, { ...waiting, dest: 'wanted' })
   const before = await publish(s, 'news', 'before')

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import type { Hazard } from '#src/core/lib/hazards/hazard-table.js'
 import { Random } from '#src/core/lib/random.js'
 import { filesByKind, harm, HARMS } from '../storm/world/damage.ts'
 import { Cluster } from '../testing/cluster.ts'
@@ -12,16 +13,18 @@ test('an agent starts on damaged state, brings back nothing old, keeps the files
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('s', { dataDirectory: await new SecuredCluster(cluster).directory('s', 'seed') })
   const random = new Random(process.env['TEST_SEED'] ?? 1)
-  const send = async (version: string): Promise<void> => {
+  const outcomeOf = async (version: string, allow: readonly Hazard[] = []): Promise<string> => {
     const source = path.dirname(await cluster.file('site/index', Buffer.from(version)))
-    const order = { source, selector: 'all', here: true, dest: 'site' }
-    assert.equal((await agent.api<{ state?: string }>('POST', '/v1/deliveries?reply=end', order)).state, 'done')
+    if (version.endsWith('before the rot')) await cluster.file('site/dropped', Buffer.from(version))
+    else rmSync(path.join(source, 'dropped'), { force: true })
+    const { state, members } = await agent.send(source, { selector: 'all', here: true, dest: 'site', allow })
+    return members[0]?.receipt?.error?.code ?? state
   }
   const publish = (): Promise<{ epoch: string; firstSeq: number }> => agent.api('POST', '/v1/topics/news', { messages: [{ payload: 'x' }] })
   await cluster.file(path.relative(cluster.directory, agent.received('site/own')), Buffer.from('own'))
 
   for (const how of HARMS) {
-    for (const version of ['older', 'newer']) await send(`${version} before the ${how}`)
+    for (const version of ['older', 'newer']) assert.equal(await outcomeOf(`${version} before the ${how}`), 'done')
     const before = await publish()
     await agent.end('SIGTERM')
     for (const [kind, [newest]] of filesByKind(agent.dataDirectory))
@@ -32,7 +35,14 @@ test('an agent starts on damaged state, brings back nothing old, keeps the files
     const after = await publish()
     assert.ok(after.epoch !== before.epoch || after.firstSeq > before.firstSeq, `${how}: ${JSON.stringify([before, after])}`)
     assert.equal(readFileSync(agent.received('site/index'), 'utf8'), `newer before the ${how}`)
-    await send(`after the ${how}`)
+    // With a damaged list of delivered files, the agent cannot tell the machine's own file from one that it should remove.
+    // Rot that hits only the name of the checksum leaves the list sound, and the dropped file then has to go.
+    const first = await outcomeOf(`after the ${how}`)
+    assert.ok({ rot: ['old-files-stay', 'done'], truncation: ['old-files-stay'], loss: ['done'] }[how].includes(first), `${how}: ${first}`)
+    if (first !== 'done') {
+      rmSync(agent.received('site/dropped'), { force: true })
+      assert.equal(await outcomeOf(`after the ${how}`, ['old-files-stay']), 'done', how)
+    }
     assert.deepEqual(readdirSync(agent.received('site')).toSorted(), ['index', 'own'])
     assert.equal(readFileSync(agent.received('site/index'), 'utf8'), `after the ${how}`)
     const named = agent.logged('state-damaged').map((line) => path.basename(String(line['path'])))

@@ -78,7 +78,7 @@ test('an agent on a copy does not go on with what the first one was told to do',
   await cluster.joined(n1, n2)
   assert.equal((await n2.cli('tags', '--set', 'canary=yes')).code, 0)
   const file = await cluster.file('old', sampleBytes('old', 100_000))
-  const { id } = await n2.begin(file, { selector: 'name=n4', dest: 'old', timeoutMs: 3_600_000 })
+  const { id } = await n2.begin(file, { selector: 'name=n4', dest: 'old', timeoutMs: 3_600_000, allow: ['selector-unmatched'] })
   await n2.end('SIGKILL')
   const dataDirectory = path.join(cluster.directory, 'copy')
   cpSync(n2.dataDirectory, dataDirectory, { recursive: true, preserveTimestamps: true })

@@ -133,7 +133,7 @@ test('an agent starts on a disk without any room, and what it cannot write is re
   assert.equal((await agent.cli('tags', '--set', 'role=web')).code, 0)
   await agent.end('SIGKILL')
   // Like the first start of a newer version, which has more files to write.
-  await rm(path.join(agent.dataDirectory, 'gossip/owner'))
+  for (const name of ['owner', 'tags.copy']) await rm(path.join(agent.dataDirectory, 'gossip', name))
   spawnSync('dd', ['if=/dev/zero', `of=${path.join(disk, 'rest')}`, 'bs=1k'])
   await agent.start()
   const refused = await agent.cli('tags', '--set', 'role=db')
@@ -267,7 +267,19 @@ test('a sender and a member', async (t) => {
     const folder = await folderAt('cancelled')
     const bytes = sampleBytes('cancelled', 8 * MIB)
     const file = await cluster.file('cancelled', bytes)
-    const sending = startCli('send', file, '--to', 'all', '--dest', 'cancelled/app.bin', '--id', 'first', '--api', sender!.http)
+    const sending = startCli(
+      'send',
+      file,
+      '--to',
+      'all',
+      '--no-here',
+      '--dest',
+      'cancelled/app.bin',
+      '--id',
+      'first',
+      '--api',
+      sender!.http,
+    )
     await until('a part has arrived', () => hasPartOf('cancelled'))
     sending.kill('SIGINT')
     const interrupted = await sending.result
@@ -287,7 +299,7 @@ test('a sender and a member', async (t) => {
     const bytes = sampleBytes('any point', 4 * MIB)
     const file = await cluster.file('any-point', bytes)
     for (let round = 0; round < 12; round++) {
-      const sending = startCli('send', file, '--to', 'all', '--dest', `any/app-${round}.bin`, '--api', sender!.http)
+      const sending = startCli('send', file, '--to', 'all', '--no-here', '--dest', `any/app-${round}.bin`, '--api', sender!.http)
       await new Promise((resolve) => setTimeout(resolve, random.below(500)))
       sending.kill('SIGINT')
       const { code, signal, stderr } = await sending.result

@@ -76,7 +76,9 @@ test('an event for some members runs the handlers of those alone, and says how t
     [aimed.code, aimed.stdout],
     [3, 'web2: handler failed with exit code 1: port in use\n3 of 3 members got the event restart\n'],
   )
-  const own = await web1!.cli('event', 'deploy', '--to', 'name=web1,name=wbe2', ...PATIENT)
+  const slip = await web1!.cli('event', 'deploy', '--to', 'role=web,role=bd', ...PATIENT)
+  assert.ok(slip.code !== 0 && slip.stderr.includes('No machine has role=bd'), slip.stderr)
+  const own = await web1!.cli('event', 'deploy', '--to', 'name=web1,name=wbe2', '--allow', 'selector-unmatched', ...PATIENT)
   assert.deepEqual([own.code, own.stdout], [3, 'wbe2: no such member\n1 of 2 members got the event deploy\n'])
   const large = { name: 'large', text: 'x'.repeat(100_000), to: 'name=web3', report: true, timeoutMs: 120_000 }
   assert.deepEqual((await web1!.api<EventSent>('POST', '/v1/events', large)).report, {

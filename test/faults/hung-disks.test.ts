@@ -23,7 +23,7 @@ test('a member with bad file systems among its roots', async (t) => {
   const member = await cluster.start('n1', { join: [sender], flags, launcher: mounts.launcher })
   await cluster.joined(sender, member)
   const order = (source: string, dest: string, more: object = {}, reply: string = 'start'): Promise<DeliveryInfo> =>
-    sender.api('POST', `/v1/deliveries?reply=${reply}`, { source, selector: 'name=n1', dest, ...more })
+    sender.api('POST', `/v1/deliveries?reply=${reply}`, { source, selector: 'name=n1', ...(dest !== '' && { dest }), ...more })
   const deliver = async (source: string, dest: string, more: object = {}): Promise<DeliveryInfo> =>
     sender.ended((await order(source, dest, more)).id)
   const assertDone = ({ state, members }: DeliveryInfo): void => assert.equal(state, 'done', JSON.stringify(members))
@@ -39,17 +39,18 @@ test('a member with bad file systems among its roots', async (t) => {
     assert.ok(error?.message.endsWith(`(EROFS); its mount point is ${frozen}.`), error?.message)
   })
 
-  await t.test('an absent one gets a warning, and when it is back it loses the files that the source has dropped', async () => {
-    const warningsOf = async (): Promise<unknown> => receiptOf(await deliver(path.dirname(old), `${frozen}/`), 'n1').files?.warnings?.join()
+  await t.test('an absent one is refused, and when it is back it loses the files that the source has dropped', async () => {
     const old = await cluster.file('data/old', Buffer.from('old'))
     await cluster.file('data/new', Buffer.from('new'))
     mounts.run(['mount', '--bind', await cluster.file('fstab', Buffer.from(`/dev/sdx ${frozen} ext4 nofail\n`)), '/etc/fstab'])
-    assert.equal(await warningsOf(), undefined)
+    const send = (more: object = {}): Promise<DeliveryInfo> => deliver(path.dirname(old), `${frozen}/`, more)
+    assertDone(await send())
     mounts.run(['umount', '--lazy', frozen])
     rmSync(old)
-    assert.match(String(await warningsOf()), /^\/etc\/fstab lists \S+\/frozen, but nothing is mounted there/)
+    assert.equal(receiptOf(await send(), 'n1').error?.code, 'disk-not-mounted')
+    assertDone(await send({ allow: ['disk-not-mounted'] }))
     mounts.run(['mount', '-o', 'loop', `${frozen}.image`, frozen])
-    assert.equal(await warningsOf(), undefined)
+    assertDone(await send())
     assert.deepEqual(readdirSync(mounts.seen(`${frozen}/data`)), ['new'])
   })
 

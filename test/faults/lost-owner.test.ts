@@ -34,10 +34,10 @@ test('after kill -9 of its owner a source sends no second body; when it has stop
 
   await (closing = server.close())
   const output = path.join(cluster.directory, 'got')
-  const refused = await n3.cli('get', url, '-o', output, '--no-stale-if-error')
+  const refused = await n3.cli('get', url, '-o', output)
   assert.equal(refused.code, 1)
-  assert.match(refused.stderr, /is still on n[12]: --stale-if-error takes it/)
-  const got = await n3.cli('get', url, '-o', output)
+  assert.match(refused.stderr, /is still on n[12], and may be old: --stale-if-error takes it/)
+  const got = await n3.cli('get', url, '-o', output, '--stale-if-error')
   assert.deepEqual([got.code, await hashOf(output)], [0, sha256(bytes)], got.stderr)
   assert.match(got.stderr, /^polycast: This is the last known content of .*app\.bin, because the source could not be fetched: /m)
 })

@@ -15,7 +15,7 @@ test('two members share a network disk, and a third has its own disk', async (t)
   const sender = agents[0]!
   async function send(version: string, ...flags: string[]): Promise<string> {
     for (const name of ['version', 'lib/1', 'lib/2']) await cluster.file(`${version}/${name}`, Buffer.from(`${version} ${name}`))
-    const { code, stdout, stderr } = await sender.cli('send', join(cluster.directory, version), '--to', 'all', ...flags)
+    const { code, stdout, stderr } = await sender.cli('send', join(cluster.directory, version), '--to', 'all', '--no-here', ...flags)
     assert.equal(code, 0, stdout + stderr)
     return stdout
   }

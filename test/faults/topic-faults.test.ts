@@ -1,5 +1,6 @@
 /** Topics while agents are killed, disks fill up, logs get lost and clocks jump. */
 import assert from 'node:assert/strict'
+import { readFileSync, statSync } from 'node:fs'
 import { cp, readdir, rename, rm, stat, truncate, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -132,14 +133,20 @@ test('pub --lines, stream send and a recording go on over a stop and a kill -9 o
     await a.start()
     await until('all go on', () => [pub, source, recording].every((one) => one.stderr().endsWith('is back.\n')))
   }
+  const file = path.join(cluster.directory, 'radio.ts')
+  const toFile = shell(t, a, `polycast stream play radio -o - > ${file}`)
+  await until('the file grows', () => (statSync(file, { throwIfNoEntry: false })?.size ?? 0) > 5000)
   await recordsMore()
   clearInterval(feeding)
   for (const { child } of [pub, source]) child.stdin!.end()
-  for (const { result } of [pub, source, recording]) assert.equal((await result).code, 0, (await result).stderr)
+  for (const { result } of [pub, recording]) assert.equal((await result).code, 0, (await result).stderr)
+  assert.deepEqual([(await source.result).code, source.stderr().includes('may lack a part')], [1, true])
   const lines = Array.from({ length: count }, (_, index) => `${index + 1}\n`)
   assert.equal(await shell(t, a, `polycast sub T --from 0 --count ${count}`), lines.join(''))
   const kept = await (await fetch(`http://${a.http}/live/radio.ts?from=1h`)).arrayBuffer()
   assert.ok(Buffer.concat(pieces).equals(Buffer.from(kept)))
+  await toFile
+  assert.deepEqual(readFileSync(file).subarray(-4000), Buffer.from(kept).subarray(-4000))
 })
 
 test('retained values outlive their publisher and a restart of all others, and stay cleared; a report names a dead listener', async (t) => {
@@ -174,6 +181,14 @@ test('retained values outlive their publisher and a restart of all others, and s
     'the publisher has taken the clear',
     async () => (await shell(t, a, 'polycast sub doors --last-per-key --count 1')) === 'front\n',
   )
+
+  // The cluster forgets a publisher in the same way after a day.
+  await publish(a, 'doors?report=true&key=shed', 'shed')
+  await a.end('SIGKILL')
+  await until('a is dead', async () => (await b.members()).some(({ name, status }) => name === 'a' && status === 'dead'))
+  await shell(t, b, 'polycast forget a --prune')
+  for (const one of others) await until('a is forgotten', async () => (await one.members()).every(({ name }) => name !== 'a'))
+  for (const one of others) assert.equal(await shell(t, one, 'polycast sub doors --last-per-key --count 3'), 'front\nroof\nshed\n')
 })
 
 test('three agents, of which one has a small disk', async (all) => {
@@ -230,7 +245,9 @@ test('old messages go by age and by bytes; the last one stays, and a late subscr
   assert.ok(!JSON.stringify(await b.api('GET', '/v1/topics')).includes('"job"'))
   assert.equal(await shell(t, a, 'polycast sub doors --last-per-key --count 2'), 'quiet\nlively\n')
   assert.equal(await shell(t, a, 'polycast sub aged --from 0 --count 1'), 'retained\n')
-  for (let round = 0; round < 36; round++) await publish(a, 'T?lines=true', HUNDRED_LINES.repeat(5))
+  await publish(a, 'T?lines=true', HUNDRED_LINES.repeat(5))
+  const afterFirst = new Date().toISOString()
+  for (let round = 1; round < 36; round++) await publish(a, 'T?lines=true', HUNDRED_LINES.repeat(5))
   await until('it keeps to its quota', async () => (await a.contents()).reduce((sum, { haveBytes }) => sum + haveBytes, 0) < 24.1e6)
   const { lines } = await subscribe(t, b, 'T?from=1')
   await accountedUpTo(() => lines, 18_000)
@@ -238,6 +255,7 @@ test('old messages go by age and by bytes; the last one stays, and a late subscr
   assert.equal(missedIn(lines)[0]?.from, 1)
   assert.deepEqual([...new Set(missedIn(lines).map(({ reason }) => reason))], ['gone'])
   assert.ok(messagesIn(lines).length > 9000)
+  assert.equal((await a.cli('sub', 'T', '--since', afterFirst, '--count', '1')).code, 3)
   assert.ok((await b.metric('polycast_live_swarm_bytes_total')) > 0, 'long history comes by swarms')
 })
 

@@ -35,7 +35,7 @@ test('a sender and a receiver', async (t) => {
     await part(`a send goes on waiting when its agent ends by ${signal} and comes back`, async () => {
       const bytes = sampleBytes(`waiting ${signal}`, 5 * MIB)
       const file = await cluster.file(signal, bytes)
-      const order = ['send', file, '--to', 'all', '--dest', 'app.bin', '--id', signal]
+      const order = ['send', file, '--to', 'all', '--no-here', '--dest', 'app.bin', '--id', signal]
       const before = await followers(sender)
       const waiting = [sender.startCli(...order, '--json'), sender.startCli(...order)]
       await arrives(file)
@@ -49,7 +49,7 @@ test('a sender and a receiver', async (t) => {
         plain!.stderr,
         /^polycast: the agent has stopped; waiting until it is back\. The delivery then resumes\.\n(polycast: following the delivery at \S+\n)?$/,
       )
-      assert.match(plain!.stdout, new RegExp(`^n1: done .*\ns: not included.*\n1 of 1 member has ${signal}:`))
+      assert.match(plain!.stdout, new RegExp(`^n1: done .*\n1 of 1 member has ${signal}:`))
       const events = eventsOf(json!).map(({ event }) => event)
       assert.deepEqual(
         events.filter((event) => event !== 'progress'),
@@ -64,7 +64,7 @@ test('a sender and a receiver', async (t) => {
       const id = isAlone ? 'mistake' : 'other-mistake'
       const file = await cluster.file(id, sampleBytes(id, 10 * MIB))
       const before = await followers(sender)
-      const sending = sender.startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', id)
+      const sending = sender.startCli('send', file, '--to', 'all', '--no-here', '--dest', 'app.bin', '--id', id)
       await arrives(file)
       await until('the command knows other agents', async () => (await followers(sender)) > before)
       if (isAlone) await receiver.end('SIGKILL')
@@ -83,7 +83,7 @@ test('a sender and a receiver', async (t) => {
 
   await part('a command that is told to end does so within seconds, also where all agents stay away', async () => {
     const file = await cluster.file('left', sampleBytes('left', 10 * MIB))
-    const sending = sender.startCli('send', file, '--to', 'all', '--dest', 'app.bin', '--id', 'left')
+    const sending = sender.startCli('send', file, '--to', 'all', '--no-here', '--dest', 'app.bin', '--id', 'left')
     await arrives(file)
     await receiver.end('SIGKILL')
     await sender.end('SIGKILL')
@@ -153,7 +153,7 @@ test('a sender and a receiver', async (t) => {
     )
     await sender.end('SIGTERM')
     await sender.start()
-    const { code, stdout } = await sender.cli('send', file, '--to', 'all', '--dest', 'early.bin', '--timeout', '12s')
+    const { code, stdout } = await sender.cli('send', file, '--to', 'all', '--no-here', '--dest', 'early.bin', '--timeout', '12s')
     assert.equal(code, 3, stdout)
     assert.match(stdout, new RegExp(`^${receiver.name}: done`, 'm'))
     assert.match(stdout, new RegExp(`^${gone.name}: unreachable`, 'm'))

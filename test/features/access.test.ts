@@ -29,7 +29,7 @@ test('in a secured cluster orders need a token, and receivers judge who gave the
   assert.equal((await fetch(`http://${s1.http}/healthz`)).status, 200)
 
   // The command line finds the token of the agent that it speaks with.
-  const all = await s1.cli('send', source, '--to', 'all', '--dest', 'a')
+  const all = await s1.cli('send', source, '--to', 'all', '--no-here', '--dest', 'a')
   assert.equal(all.code, 0, all.stderr)
   assert.deepEqual(await readFile(db1.received('a')), bytes)
   const own = await web1.cli('send', source, '--to', 'name=db1', '--dest', 'b')

@@ -1,10 +1,9 @@
 /** The flags of `polycast send` that choose among the files of a directory, and those that check before anything is changed. */
 import assert from 'node:assert/strict'
-import { chmod, mkdir, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { chmod, mkdir, readdir, readFile, readlink, rm, symlink, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, KIB, MAIN, MIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
-import { Terminal } from '../testing/terminal.ts'
+import { Cluster, KIB, MIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
 
 async function put(directory: string, files: Record<string, string | Uint8Array>): Promise<void> {
   for (const [name, bytes] of Object.entries(files)) {
@@ -24,7 +23,8 @@ test('choosing files', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, n1] = (await cluster.startAll(['s', 'n1', 'n2', 'n3'])) as [Agent, Agent]
   const source = (name: string): string => path.join(cluster.directory, name)
-  const send = (name: string, ...flags: string[]): Promise<CliResult> => sender.cli('send', source(name), '--to', 'all', ...flags)
+  const send = (name: string, ...flags: string[]): Promise<CliResult> =>
+    sender.cli('send', source(name), '--to', 'all', '--no-here', ...flags)
 
   await t.test('excluded files are neither sent nor removed', async () => {
     await put(source('app'), { index: '1', old: '1', 'a.log': '1' })
@@ -36,66 +36,60 @@ test('choosing files', async (t) => {
     const kept = ['.polycastignore', 'a.log', 'index', 'keep.log', 'stray', 'stray/b.log', 'uploads', 'uploads/photo']
     assert.deepEqual(await namesIn(n1.received('app')), kept)
     assert.equal(await readFile(n1.received('app/a.log'), 'utf8'), '1')
-    assert.match((await send('app', '--exclude', '*')).stderr, /has no files to deliver.*\n.*--allow-empty/)
+    assert.match((await send('app', '--exclude', '*')).stderr, /has no files to deliver.*\n.*--allow source-empty/)
     assert.equal((await send('app/index', '--exclude', 'x')).code, 2)
   })
 
-  await t.test('an empty source needs confirmation only if members would lose files, and never in a script', async (asking) => {
+  const refusalOf = async (...words: Parameters<typeof send>): Promise<string> => {
+    const { code, stdout, stderr } = await send(...words)
+    assert.equal(code, 3, stdout + stderr)
+    return stdout + stderr
+  }
+
+  await t.test('an empty source is refused only if a member would lose files, also as an upload and as a release', async () => {
     await mkdir(source('skeleton/logs'), { recursive: true })
-    const atTerminal = (CI: string, ...flags: string[]): Terminal => {
-      const command = [process.execPath, MAIN, 'send', source('skeleton'), '--to', 'name=n1', '--api', sender.http, '--delete', ...flags]
-      return new Terminal(asking, command, { env: { ...process.env, CI } })
-    }
-    assert.equal(await atTerminal('').ended, 0)
+    assert.doesNotMatch(mustPass(await send('skeleton', '--delete')), /no files/)
     await put(n1.received('skeleton'), { own: 'own' })
-    const refusing = atTerminal('')
-    await refusing.answer(/has no files, so n1 would lose theirs/, '\n')
-    assert.equal(await refusing.ended, 1)
+    for (const flags of [[], ['--upload'], ['--dry-run']])
+      assert.match(await refusalOf('skeleton', '--delete', ...flags), /has no files for/)
     assert.deepEqual(await namesIn(n1.received('skeleton')), ['logs', 'own'])
-    const agreeing = atTerminal('', '--upload')
-    await agreeing.answer(/Deliver it anyway/, 'y\n')
-    assert.equal(await agreeing.ended, 0)
+    mustPass(await send('skeleton', '--delete', '--allow-empty'))
     assert.deepEqual(await namesIn(n1.received('skeleton')), ['logs'])
-    for (const unasked of [() => atTerminal('true'), () => atTerminal('', '--allow-empty')]) {
-      await put(n1.received('skeleton'), { own: 'own' })
-      assert.equal(await unasked().ended, 0)
+    const releasing = ['--release', '--dest', 'running']
+    mustPass(await send('app', ...releasing))
+    for (const flags of [[], ['--dry-run']]) assert.match(await refusalOf('skeleton', ...releasing, ...flags), /has no files for/)
+    assert.ok((await readdir(n1.received('running/current'))).includes('index'))
+  })
+
+  await t.test(
+    "a member refuses rsync's slashes, and a --delete that takes most of a directory that Polycast has never written",
+    async () => {
+      await put(source('blog'), { index: '1' })
+      await put(n1.received('www'), { 'shop/index': 'own', 'wiki/index': 'own', index: 'own' })
+      for (const flags of [[], ['--upload']])
+        assert.match(await refusalOf('blog/', '--dest', 'www/', ...flags), /rsync would read[^]*send blog\/ --dest [^]*send blog --dest /)
+      assert.match(await refusalOf('blog', '--dest', 'www', '--delete'), /With --delete, the delivery would remove 2 of the 3 files/)
+      mustPass(await send('blog', '--dest', 'www', '--delete', '--allow', 'delete-removes-most'))
+      assert.deepEqual(await namesIn(n1.received('www')), ['index'])
+    },
+  )
+
+  await t.test('the uploads of one folder are one source, and another folder may not remove their files', async () => {
+    for (const build of ['a1.js', 'b2.js']) {
+      await rm(source('hashed'), { recursive: true, force: true })
+      await put(source('hashed'), { [build]: build })
+      mustPass(await send('hashed', '--upload'))
     }
-    await put(n1.received('skeleton'), { own: 'own' })
-    assert.match(mustPass(await send('skeleton', '--delete')), /has no files, so the members lose theirs/)
+    assert.match(await refusalOf('blog', '--dest', 'hashed', '--upload'), /Another source has delivered/)
+    assert.deepEqual(await namesIn(n1.received('hashed')), ['b2.js'])
   })
 
-  await t.test('a terminal asks before --delete takes most of a directory that Polycast has never written', async (asking) => {
-    await put(source('blog'), { index: '1' })
-    await put(n1.received('www'), { 'shop/index': 'own' })
-    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--dest', 'www', '--delete']
-    for (const [answer, code, names] of [
-      ['\n', 2, ['shop', 'shop/index']],
-      ['y\n', 0, ['index']],
-    ] as const) {
-      const terminal = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
-      await terminal.answer(/On n1, --delete takes 1 of the 1 files[^]*anyway/, answer)
-      assert.deepEqual([await terminal.ended, await namesIn(n1.received('www'))], [code, names])
-    }
-  })
-
-  await t.test('a question that nobody answers removes nothing, unless the input of a script has ended', async (asking) => {
-    const command = [process.execPath, MAIN, 'send', source('blog'), '--to', 'n1', '--api', sender.http, '--delete', '--dest', 'unattended']
-    await put(n1.received('unattended'), { 'shop/index': 'own' })
-    const waiting = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
-    await waiting.answer(/anyway/, '\x03')
-    assert.notEqual(await waiting.ended, 0)
-    assert.deepEqual(await namesIn(n1.received('unattended')), ['shop', 'shop/index'])
-    const script = new Terminal(asking, command, { env: { ...process.env, CI: '' } })
-    script.type('\x04')
-    assert.deepEqual([await script.ended, await namesIn(n1.received('unattended'))], [0, ['index']])
-  })
-
-  await t.test('links that lead outside are named, and --copy-links sends their targets', async () => {
+  await t.test('a source of links that lead nowhere is refused, and --copy-links sends their targets', async () => {
     const blob = sampleBytes('blob', 300 * KIB)
     await put(source('blobs'), { blob })
     await mkdir(source('model'))
     for (const name of ['a', 'b']) await symlink('../blobs/blob', source(`model/${name}`))
-    assert.match(mustPass(await send('model')), /as links: a, b\. --copy-links/)
+    assert.match(await refusalOf('model'), /only symlinks[^]*--copy-links/)
     assert.doesNotMatch(mustPass(await send('model', '--copy-links')), /--copy-links/)
     for (const name of ['a', 'b']) assert.ok((await readFile(n1.received(`model/${name}`))).equals(blob))
   })
@@ -114,8 +108,15 @@ test('choosing files', async (t) => {
     await put(build, { a: '1', '.env': 'secret' })
     const here = (...flags: string[]): Promise<CliResult> => sender.cli('send', build, '--to', 'name=s', '--here', ...flags)
     assert.match((await here('--dest', 'own', '--delete')).stdout, /dest-not-writable.*would remove its own source/)
-    assert.match((await here('--dest', 'own/build', '--replace', '--exclude', '.env')).stdout, /would remove the excluded files/)
+    const discarding = ['--dest', 'own/build', '--replace', '--delete', '--exclude', '.env', '--allow', 'excluded-removed']
+    assert.match((await here(...discarding, '--mode', '0640')).stdout, /would remove the excluded files/)
+    for (const flags of [['own/build/copy'], ['own/build', '--release']])
+      assert.match((await here('--dest', ...flags)).stdout, /would write into its own source[^]*--no-here/)
+    await symlink('a', path.join(build, 'link'))
+    mustPass(await here(...discarding, '--copy-links'))
     mustPass(await here('--dest', 'own/build', '--delete', '--exclude', '.env'))
+    await readlink(path.join(build, 'link'))
+    await rm(path.join(build, 'link'))
     assert.deepEqual(await namesIn(sender.received('own')), ['build', 'build/.env', 'build/a'])
   })
 
@@ -163,7 +164,7 @@ test('choosing files', async (t) => {
     assert.equal((await send('docs', '--max-delete', '0')).code, 3)
     assert.equal((await send('docs', '--max-delete', 'few')).code, 2)
     for (const name of ['a', 'b', 'c']) await rm(source(`docs/${name}`))
-    assert.match(mustPass(await send('docs', '--max-delete', '4')), /n1: done .* 4 files removed/)
+    assert.match(mustPass(await send('docs', '--max-delete', '4', '--allow-empty')), /n1: done .* 4 files removed/)
     assert.deepEqual(await namesIn(n1.received('docs')), ['own', 'own/file'])
   })
 })

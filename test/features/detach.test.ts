@@ -13,10 +13,11 @@ test('a source sent with --detach may be deleted at once, even if the agents res
   const large = await cluster.file('large', bytes.large)
   const tree = path.dirname(await cluster.file('tree/a', bytes.tree))
 
+  const receivers = ['--to', 'name=n1,name=n2', '--allow', 'selector-unmatched']
   const ids: string[] = []
   for (const source of [small, large, tree]) {
     const name = path.basename(source)
-    const sent = await sender!.cli('send', source, '--to', 'name=n1,name=n2', '--dest', `late-${name}`, '--timeout', '2m', '--detach')
+    const sent = await sender!.cli('send', source, ...receivers, '--dest', `late-${name}`, '--timeout', '2m', '--detach')
     assert.equal(sent.code, 0, sent.stderr)
     ids.push(sent.stdout.trim())
     await rm(source, { recursive: true })

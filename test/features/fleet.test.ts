@@ -97,23 +97,27 @@ test('a fleet of shops', async (all) => {
     for (const till of [east, west]) await run(till, 0, 'rate', '--site', '0')
   })
 
-  await all.test('a machine that gossip has forgotten stays in the inventory, and only the new flags count it', async () => {
+  await all.test('a machine that gossip has forgotten stays in the inventory, and a delivery counts it', async () => {
     await until('east has reported its release', async () => (await inventory())[0]?.releases?.['app'] !== undefined)
     await east.end('SIGTERM')
     await until('it is absent', async () => (await inventory())[0]?.status === 'absent')
     assert.match(await run(hq, 0, 'members', '--all'), /^east +absent +\d{4}-\S+ [\d:]+[+-]\d\d:\d\d +127\.\S+ +\d+\.\d+\.\d+ +role=till$/m)
     assert.doesNotMatch(await run(hq, 0, 'members'), /east/)
-    assert.match(await run(hq, 0, ...(await release('v3', '--require-all'))), /Not included, because they are absent: east\./)
+    assert.match(await run(hq, 3, ...(await release('v3', '--timeout', '5s'))), /^east: (left|unreachable)[^]*--allow absent-members/m)
+    assert.match(await run(hq, 0, ...(await release('v3b', '--allow', 'absent-members'))), /left out, because they are off: east/)
     assert.match(await run(hq, 3, ...(await release('v4', '--require-inventory', '--timeout', '5s'))), /^east: left/m)
   })
 
   await all.test('a rollout goes on without it, and the command, the metrics and the dashboard say that it lacks the release', async () => {
-    assert.match(await run(hq, 3, ...(await release('v5', '--batch', '1', '--skip-absent', '--standing'))), /^west: done/m)
-    const { destinations } = JSON.parse(await run(hq, 0, 'releases', '--all', '--json')) as { destinations: DestinationInfo[] }
+    assert.match(
+      await run(hq, 0, ...(await release('v5', '--batch', '1', '--skip-absent', '--standing'))),
+      /^west: done[^]*^owed .*: east$/m,
+    )
+    const { destinations } = JSON.parse(await run(hq, 3, 'releases', '--all', '--json')) as { destinations: DestinationInfo[] }
     const [off, on] = destinations[0]!.members!
     const { createdAt } = await deliveryOf('v5')
     assert.deepEqual([off!.state, off!.isOff, off!.lacksSince, on!.state], ['other', true, createdAt, 'desired'])
-    assert.match(await run(hq, 0, 'releases', 'app', '--all'), /^east +v1 .* lacks the desired one, ordered .*; off since /m)
+    assert.match(await run(hq, 3, 'releases', 'app', '--all'), /^east +v1 .* lacks the desired one, ordered .*; off since /m)
     const counted = /polycast_release_machines\{dest="app",state="desired"\} 1\n.*state="lacking"\} 1\n/
     await until('the metrics have it', async () => counted.test(await metrics()))
     assert.match(await metrics(), /polycast_inventory_machines\{status="absent",version="\S+"\} 1\n/)
@@ -154,7 +158,7 @@ test('a fleet of shops', async (all) => {
       await run(hq, 0, 'tags', '--member', 'boxed', '--set', 'shop=17')
       await hasTags({ role: 'till', shop: '17' })
       const words = ['send', await cluster.file('v6', sampleBytes('v6', KIB)), '--to', 'shop=17', '--id', 'v6']
-      assert.match(await run(hq, 3, ...words, '--batch', '1', '--skip-absent', '--standing'), /waits for members that are off/)
+      assert.match(await run(hq, 0, ...words, '--batch', '1', '--skip-absent', '--standing'), /waits for members that are off/)
       await run(hq, 0, 'forget', 'boxed')
       await until('the rollout goes on', async () => (await deliveryOf('v6')).state === 'standing')
       assert.deepEqual((await deliveryOf('v6')).members, [])

@@ -139,7 +139,8 @@ test('a repository of the hub is a source', async (t) => {
 
   await t.test('while the hub is down only a public model has a last content', async () => {
     hub.fault = () => ({ status: 503 })
-    const gets = await Promise.all([a.get('hf://o/model'), a.get('hf://o/gated'), s.get('hf://o/gated')])
+    const stale = { staleIfError: true }
+    const gets = await Promise.all([a.get('hf://o/model', stale), a.get('hf://o/gated', stale), s.get('hf://o/gated', stale)])
     assert.deepEqual(
       gets.map(({ error }) => error?.code),
       [undefined, 'source-failed', 'source-failed'],

@@ -154,7 +154,7 @@ test('images are sent with no registry', async (t) => {
   await t.test('a name that engines could not use is pointed out', async () => {
     assert.match(
       (await s1.cli('image', 'send', file, '--as', 'localhost/app', '--to', 'role=web')).stderr,
-      /Engines ask no mirror for localhost\/app/,
+      /Engines ask no mirror for localhost\/app.*--allow image-unreachable/s,
     )
     const layout = new SampleArchive()
     const { manifest } = layout.ociImage(['pinned'])

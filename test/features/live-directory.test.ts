@@ -6,7 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { Cluster, eventsOf, MIB, sampleBytes } from '../testing/cluster.ts'
 
-test('while files come, go and grow, all that stay arrive; what was left out is named, and that is no failure', async (t) => {
+test('while files come, go and grow, an order that allows it delivers all that stay, and names those left out', async (t) => {
   const cluster = await Cluster.open(t)
   const [sender, member] = await cluster.startAll(['s', 'n1'])
   const spool = path.join(cluster.directory, 'spool')
@@ -30,7 +30,18 @@ test('while files come, go and grow, all that stay arrive; what was left out is 
   const working = work()
   try {
     for (const dest of ['first', 'second', 'third']) {
-      const sent = await sender!.cli('send', spool, '--to', 'all', '--dest', dest, '--json')
+      const sent = await sender!.cli(
+        'send',
+        spool,
+        '--to',
+        'all',
+        '--no-here',
+        '--dest',
+        dest,
+        '--json',
+        '--allow',
+        'source-open,source-incomplete',
+      )
       assert.equal(sent.code, 0, sent.stdout)
       const last = eventsOf(sent).at(-1)
       assert.ok(last?.event === 'done')
@@ -48,6 +59,6 @@ test('while files come, go and grow, all that stay arrive; what was left out is 
     isOver = true
     await working
   }
-  const shown = await sender!.cli('send', spool, '--to', 'all', '--dest', 'shown')
+  const shown = await sender!.cli('send', spool, '--to', 'all', '--no-here', '--dest', 'shown')
   assert.match(shown.stderr, /pipe was left out: it is a pipe\.\n/)
 })

@@ -9,7 +9,7 @@ test('a sender drops overwritten versions, except those of a release and of a st
   const versions = { release: ['--release'], standing: ['--standing'], overwritten: [], last: [] }
   for (const [name, flags] of Object.entries(versions)) {
     const file = await cluster.file('app.conf', sampleBytes(name, 4000))
-    const { code, stderr } = await sender!.cli('send', file, '--to', 'all', '--name', name, '--dest', name, ...flags)
+    const { code, stderr } = await sender!.cli('send', file, '--to', 'all', '--no-here', '--name', name, '--dest', name, ...flags)
     assert.equal(code, 0, stderr)
   }
   // The session of a delivery holds its content for a minute. A restart ends that wait.

@@ -129,7 +129,7 @@ test('outbound members are full members', async (all) => {
   await all.test('an outbound member that was off gets its standing order when it is back', async () => {
     await a2.end('SIGTERM')
     await until('it is listed as stopped', async () => (await listed(plain, 'a2'))?.isStopped === true)
-    await ok(plain, 'send', await cluster.file('prices', Buffer.from('new')), '--to', 'all', '--dest', 'prices', '--standing')
+    await ok(plain, 'send', await cluster.file('prices', Buffer.from('new')), '--to', 'all', '--no-here', '--dest', 'prices', '--standing')
     await a2.start()
     await until('it has the file', async () => (await readFile(a2.received('prices'), 'utf8').catch(() => '')) === 'new')
   })

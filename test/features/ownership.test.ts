@@ -20,7 +20,7 @@ async function storeBytes(agent: Agent): Promise<number> {
 
 /** A delivery that somebody waits for: its file is read where it lies. Gives how it ended. */
 async function sendAndWait(sender: Agent, file: string, dest: string, meanwhile: () => Promise<unknown>): Promise<DeliveryInfo> {
-  const sending = sender.startCli('send', file, '--to', 'all', '--dest', dest, '--id', dest, '--json')
+  const sending = sender.startCli('send', file, '--to', 'all', '--no-here', '--dest', dest, '--id', dest, '--json')
   const current = async (): Promise<DeliveryInfo | undefined> =>
     (await sender.api<{ deliveries: DeliveryInfo[] }>('GET', '/v1/deliveries')).deliveries.find(({ id }) => id === dest)
   await until('the whole file was read', async () => (await current())?.contentId !== undefined)
@@ -117,7 +117,18 @@ test('a sender and a member', async (all) => {
     async () => {
       const before = sampleBytes('before', 3 * MIB)
       const file = await cluster.file('disk.img', before)
-      const sending = sender.startCli('send', file, '--to', 'name=n1,name=later', '--dest', 'disk.img', '--timeout', '10m')
+      const sending = sender.startCli(
+        'send',
+        file,
+        '--to',
+        'name=n1,name=later',
+        '--dest',
+        'disk.img',
+        '--timeout',
+        '10m',
+        '--allow',
+        'selector-unmatched',
+      )
       await until('one has it', () => sending.printed().includes('n1: done'))
       const content = (await sender.contents()).find(({ name }) => name === 'disk.img')
       const { code, stderr } = await sender.cli('content', 'rm', content!.id)

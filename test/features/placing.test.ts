@@ -16,7 +16,7 @@ interface Bed {
 async function makeBed(t: TestContext): Promise<Bed> {
   const cluster = await Cluster.open(t)
   const [sender, member] = await cluster.startAll(['s', 'n1'])
-  return { cluster, member: member!, send: (source, ...flags) => sender!.cli('send', source, '--to', 'all', ...flags) }
+  return { cluster, member: member!, send: (source, ...flags) => sender!.cli('send', source, '--to', 'all', '--no-here', ...flags) }
 }
 
 const modeOf = async (file: string): Promise<number> => (await lstat(file)).mode & 0o7777
@@ -35,7 +35,19 @@ test('a sender and a member', async (t) => {
   await part('--mode, --owner, --group and --times say whose a file is, who may read it, and how old it is', setsRights)
   await part('the same flags hold for all that is in a directory', setsRightsInDirectory)
   await part('a directory keeps the files of the machine, --delete removes them, and --replace recreates it', keepsOrRemoves)
+  await part('a used id is refused for another build of a directory or of an upload', refusesUsedId)
 })
+
+async function refusesUsedId({ cluster, member, send }: Bed): Promise<void> {
+  for (const [id, flags] of Object.entries({ directory: [], upload: ['--upload'] })) {
+    const sendBuild = async (build: string, ...more: string[]): ReturnType<Bed['send']> =>
+      send(path.dirname(await cluster.file('site/index', Buffer.from(build))), '--dest', id, '--id', id, ...flags, ...more)
+    for (const { code, stderr } of [await sendBuild('build 1'), await sendBuild('build 1')]) assert.equal(code, 0, stderr)
+    for (const { code, stderr } of [await sendBuild('build 2'), await sendBuild('build 2', '--detach')])
+      assert.deepEqual([code, /another content|belongs to another delivery/.test(stderr)], [2, true], stderr)
+    assert.equal(await readFile(member.received(`${id}/index`), 'utf8'), 'build 1')
+  }
+}
 
 async function setsRights({ cluster, member, send }: Bed): Promise<void> {
   const file = await cluster.file('app.conf', Buffer.from('port 80\n'))
@@ -49,6 +61,16 @@ async function setsRights({ cluster, member, send }: Bed): Promise<void> {
   assert.equal(await modeOf(dressed), 0o640)
   assert.equal((await lstat(dressed)).mtimeMs, 1_000_000_000_000)
   if (isRoot) assert.deepEqual([(await lstat(dressed)).uid, (await lstat(dressed)).gid], [65534, 4321])
+  const early = new Date('1965-07-13T19:57:00Z')
+  const album = path.dirname(await cluster.file('album/photo', Buffer.from('1')))
+  await symlink('photo', path.join(album, 'link'))
+  for (const name of ['photo', 'link', '']) await lutimes(path.join(album, name), early, early)
+  for (const flags of [[], ['--upload']]) {
+    const dest = `early${flags.length}`
+    assert.equal((await send(album, '--dest', dest, '--times', ...flags)).code, 0)
+    assert.equal((await send(path.join(album, 'photo'), '--dest', `${dest}.jpg`, '--times', ...flags)).code, 0)
+    for (const name of ['', '/photo', '/link', '.jpg']) assert.deepEqual((await lstat(member.received(dest + name))).mtime, early, name)
+  }
 }
 
 async function setsRightsInDirectory({ cluster, member, send }: Bed): Promise<void> {
@@ -94,6 +116,16 @@ async function keepsOrRemoves({ cluster, member, send }: Bed): Promise<void> {
   assert.match(replaced.stdout, /1 file removed/)
   assert.deepEqual(await readdir(site), ['index'])
   assert.notEqual((await lstat(site)).ino, ino, 'it is another directory')
+  const [, folder = ''] = /1 file made or edited there rescued to (.*)/.exec(replaced.stdout) ?? []
+  assert.equal(await readFile(path.join(folder, site, 'uploads/photo'), 'utf8'), 'of a customer')
+  await putOwn()
+  const replacing = [source, '--dest', 'site', '--replace', '--exclude', '/uploads/'] as const
+  assert.match((await send(...replacing)).stdout, /updated file by file, because the excluded .*uploads stays/)
+  assert.deepEqual(await readdir(path.join(site, 'uploads')), ['photo'])
+  assert.match((await send(...replacing, '--delete')).stderr, /--allow excluded-removed/)
+  assert.deepEqual(await readdir(path.join(site, 'uploads')), ['photo'])
+  assert.doesNotMatch((await send(...replacing, '--delete', '--allow', 'excluded-removed')).stdout, /rescued/)
+  assert.deepEqual(await readdir(site), ['index'])
 }
 
 async function refuses({ cluster, member, send }: Bed, t: TestContext): Promise<void> {
@@ -108,7 +140,6 @@ async function refuses({ cluster, member, send }: Bed, t: TestContext): Promise<
     [[file, '--owner', 'web:www'], 2, /--owner web:www is not one user/],
     [[file, '--delete'], 2, /for directories, and the source is a file/],
     [[file, '--replace'], 2, /for directories, and the source is a file/],
-    [[site, '--delete', '--replace'], 2, /--delete cannot be combined with --replace/],
     [[file, '--owner', 'no-such-user'], 3, /this machine has no user no-such-user/],
     [[file, '--group', 'no-such-group'], 3, /this machine has no group no-such-group/],
     [[file, '--dest', 'pipe'], 3, /a device, a pipe or a socket, which no delivery replaces/],

@@ -17,7 +17,20 @@ test('the --rate of a delivery also limits its relaying receivers, and does not 
   const agents = (await cluster.startAll(['s', 'n1', 'n2', 'n3'])) as [Agent, Agent, Agent, Agent]
   const [sender] = agents
   const large = await cluster.file('large', sampleBytes('limited', 60 * MIB))
-  const ordered = await sender.cli('send', large, '--to', 'all', '--rate', '1mbit', '--dest', 'large', '--id', 'slow', '--detach')
+  const ordered = await sender.cli(
+    'send',
+    large,
+    '--to',
+    'all',
+    '--no-here',
+    '--rate',
+    '1mbit',
+    '--dest',
+    'large',
+    '--id',
+    'slow',
+    '--detach',
+  )
   assert.equal(ordered.code, 0, ordered.stderr)
   const other = await sender.send(await cluster.file('other', sampleBytes('unlimited', 5 * MIB)), { selector: 'all', dest: 'other' })
   assert.equal(other.state, 'done')

@@ -25,7 +25,7 @@ async function arriving(t: TestContext): Promise<Arriving> {
   // The bytes are text, because a command's output is read as text.
   const bytes = Buffer.from(randomBytes(BYTES / 2).toString('hex'))
   const file = await cluster.file('release', bytes)
-  const ordered = await sender.cli('send', file, '--to', 'all', '--dest', 'release', '--detach', '--json')
+  const ordered = await sender.cli('send', file, '--to', 'all', '--no-here', '--dest', 'release', '--detach', '--json')
   assert.equal(ordered.code, 0, ordered.stderr)
   const deliveryId = (JSON.parse(ordered.stdout) as { id: string }).id
   let id = ''

@@ -1,7 +1,7 @@
 /** Rolling releases as an operator gives them, with real agents, directories and hooks. */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { readFile, readlink, rm, writeFile } from 'node:fs/promises'
+import { lstat, readFile, readlink, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import { receiptOf, until, type Agent } from '../testing/cluster.ts'
@@ -57,20 +57,29 @@ test('three seeds and three members', async (t) => {
 
   await t.test('shared paths, a repair, a forgotten --release, and the list of releases', async () => {
     await site.cluster.file('shop/app/storage/seed.db', Buffer.from('sample'))
-    assert.equal((await (await site.release(s1, 'shop', '--shared', 'storage', '--before', 'restart-app')).result).code, 0)
+    const seeding = ['--shared', 'storage/', '--before', 'restart-app', '--allow', 'shared-from-source']
+    assert.equal((await (await site.release(s1, 'shop', ...seeding)).result).code, 0)
     assert.equal(await readFile(w1.received('srv/shared/storage/seed.db'), 'utf8'), 'sample')
     await rm(w1.received('srv/current/version'))
     const again = ['send', `${site.cluster.directory}/shop/app`, '--to', 'role=web', '--dest', 'srv']
     assert.match(
-      (await s1.cli(...again, '--release', '--shared', 'storage')).stdout,
+      (await s1.cli(...again, '--release', '--shared', 'storage/')).stdout,
       /^w1: done .* 1 file of the running release repaired$/m,
     )
-    const dryRun = await s1.cli(...again, '--release', '--shared', 'storage', '--dry-run')
+    const dryRun = await s1.cli(...again, '--release', '--shared', 'storage/', '--dry-run')
     assert.deepEqual([dryRun.code, /storage/.exec(dryRun.stdout)], [0, null], dryRun.stdout)
-    assert.match((await s1.cli(...again, '--release')).stderr, /release before had --shared storage, and this one does not/)
-    for (const dest of [[], ['--dest', 'srv/releases', '--delete']]) {
-      const plain = await s1.cli(...again, ...dest)
-      assert.deepEqual([plain.code, /^w1: failed {2}dest-has-releases/m.test(plain.stdout)], [3, true])
+    const forgetful = await s1.cli(...again, '--release', '--no-before', '--json')
+    assert.deepEqual(
+      [forgetful.code, /"hook":\{"name":"restart-app"/.test(forgetful.stdout), /beforeHook/.test(forgetful.stdout)],
+      [0, true, false],
+    )
+    assert.ok((await lstat(w1.received('srv/current/storage'))).isSymbolicLink())
+    const pattern = await s1.cli(...again, '--release', '--shared', 'sites/*/files/', '--dry-run')
+    assert.deepEqual([pattern.code, /pattern or a list/.test(pattern.stdout)], [3, true], pattern.stderr)
+    assert.match(pattern.stderr, /Give --shared once for each path/)
+    for (const dest of [['srv'], ['srv/releases', '--delete']]) {
+      const plain = await s1.cli(...again.slice(0, -1), ...dest)
+      assert.deepEqual([plain.code, /^w1: failed {2}dest-has-releases/m.test(plain.stdout)], [3, true], plain.stderr)
     }
     const { stdout } = await w3.cli('releases', 'srv')
     assert.match(
@@ -81,10 +90,7 @@ test('three seeds and three members', async (t) => {
     await rm(path.join(receiptOf(await s1.delivery('v3'), 'w2').path!, 'version'))
     assert.match((await s2.cli('undo', 'srv')).stdout, /^w1: done {2}switched back .* differs from the release: 1 file changed/m)
     assert.equal(site.versions, 'edited v3 v3')
-    assert.match(
-      (await (await site.release(s1, 'shop', '--shared', 'storage', '--before', 'restart-app')).result).stderr,
-      /has been undone/,
-    )
+    assert.match((await (await site.release(s1, 'shop', ...seeding)).result).stderr, /has been undone/)
   })
 
   await t.test('after a cancel, the summary says who runs what', async () => {

@@ -134,7 +134,7 @@ test('the role of a seed passes from one running machine to the next', async (t)
     const file = await cluster.file('next', Buffer.from('next'))
     await a.api('POST', '/v1/revocations', { name: 'b' })
     const sent = await a.send(file, { selector: 'all', dest: 'next' })
-    assert.deepEqual([sent.state, sent.warnings], ['done', ['Not included, because they were revoked: b.']])
+    assert.deepEqual([sent.state, sent.warnings], ['done', undefined])
     const [seeds, revoked] = await Promise.all([
       succeeded(s.cli('members', '--seeds', '--certificates')),
       succeeded(s.cli('members', '--revoked', '--json')),

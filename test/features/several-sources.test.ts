@@ -53,6 +53,9 @@ function linesOf(top: string, hasTimes: boolean, below = ''): string[] {
   return [line, ...names.flatMap((name) => linesOf(top, hasTimes, path.join(below, name)))]
 }
 
+/** Random sources may be empty, and come from another directory each time. */
+const AT_RANDOM = ['source-empty', 'other-source', 'delete-removes-most', 'link-dangles'] as const
+
 function placingOf(random: Random, hasTimes: boolean): Placing {
   const isOwned = random.below(2) === 0 && process.getuid!() === 0
   return {
@@ -76,7 +79,7 @@ test('several sources', async (t) => {
     relay: { at: (dest) => hosts.at('web1', dest), send: (...args) => runCli('send', ...args, ...ssh, 'relay') },
   }
   const sendAlone = async (source: string, dest: string, { delete: deletes, ...placing }: Placing): Promise<void> => {
-    const order = { selector: 'name=member', dest, createDirectories: true }
+    const order = { selector: 'name=member', dest, createDirectories: true, allow: AT_RANDOM }
     const whole = { ...order, placing: { ...placing, ...(deletes && fs.statSync(source).isDirectory() && { delete: true }) } }
     assert.equal((await sender.send(source, whole)).state, 'done')
   }
@@ -114,7 +117,7 @@ test('several sources', async (t) => {
         for (const source of sources) await sendAlone(source, `${alone}/`, placing)
         for (const [name, way] of Object.entries(ways)) {
           const about = `${name}, step ${step}: ${[...names, ...flags].join(' ')}`
-          const { code, stdout, stderr } = await way.send(...sources, '--dest', `${name}-${seed}/`, ...flags)
+          const { code, stdout, stderr } = await way.send(...sources, '--dest', `${name}-${seed}/`, ...flags, '--allow', AT_RANDOM.join())
           assert.equal(code, 0, `${about}\n${stdout}${stderr}`)
           assert.deepEqual(linesOf(way.at(`${name}-${seed}`), hasTimes), linesOf(member.received(alone), hasTimes), about)
         }

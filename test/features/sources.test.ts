@@ -97,11 +97,14 @@ test('the current version of a URL is delivered, and is read only when it has ch
   await deliver(newer)
   assert.equal(server.requests.length, 3)
 
+  server.on('/cut.bin', (_request, response) => void response.socket?.end('HTTP/1.1 200 OK\r\nConnection: close\r\n\r\nhalf'))
+  assert.match((await member!.cli('send', server.url('/cut.bin').href, '--to', 'name=n2')).stderr, /cut\.bin was sent without a length/)
+
   server.on('/app.bin', answer(503))
-  const served = await member!.cli('send', url, '--to', 'name=n2')
+  const served = await member!.cli('send', url, '--to', 'name=n2', '--stale-if-error')
   assert.equal(served.code, 0)
   assert.match(served.stderr, /This is the last known content .*HTTP 503/s)
-  const failed = await member!.cli('send', url, '--to', 'name=n2', '--no-stale-if-error')
+  const failed = await member!.cli('send', url, '--to', 'name=n2')
   assert.equal(failed.code, 1)
-  assert.match(failed.stderr, /HTTP 503.*the last content that it gave is still here/s)
+  assert.match(failed.stderr, /HTTP 503.*Its last content is still on .*--stale-if-error/s)
 })

@@ -1,4 +1,4 @@
-/** The flags of `send` decide the way of each host, and none is ignored without a note (docs/reference/send-flags.md). */
+/** The flags of `send` decide the way of each host (docs/reference/send-flags.md). */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -34,26 +34,24 @@ test('flags over ssh', async (t) => {
     assert.deepEqual(await send('fit', '--differences', 'always', '--dry-run'), { ways: 'direct', notes: '' })
   })
 
-  await t.test('the flags that --ssh-way direct leaves without their full effect are named', async () => {
-    const { ways, notes } = await send('fit', '--ssh-way', 'direct', '--differences', 'always', '--relay-port', '0')
-    assert.equal(ways, 'direct')
-    assert.match(notes, /--differences always had less effect on fit, because .*\n.*--relay-port had no effect on fit/)
+  await t.test('flags that the direct way does not need pass in silence', async () => {
+    const flags = ['--differences', 'always', '--relay-port', '0', '--require-all', '--no-stale-if-error']
+    assert.deepEqual(await send('fit', '--ssh-way', 'direct', ...flags), { ways: 'direct', notes: '' })
   })
 
-  await t.test('--differences always takes the relayed way, and a host that cannot run the program gets the file and a note', async () => {
-    const { ways, notes } = await send('fit,unfit', '--differences', 'always', '--relay-port', '0')
+  await t.test('--differences always takes the relayed way, and a host that cannot run the program gets the file', async () => {
+    const { ways } = await send('fit,unfit', '--differences', 'always', '--relay-port', '0')
     assert.equal(ways, 'relay,direct')
-    assert.deepEqual(notes.match(/--.* had \w+ effect on \w+/g), ['--differences always had less effect on unfit'])
     for (const name of ['fit', 'unfit']) assert.deepEqual(readFileSync(hosts.at(name, 'got')), readFileSync(source))
   })
 
   await t.test('with a rate that agents refuse, --differences always leaves the delivery on the direct way', async () => {
     const { ways, notes } = await send('fit', '--differences', 'always', '--rate', '100kbit')
-    assert.deepEqual([ways, notes.includes('--differences always had less effect on fit')], ['direct', true])
+    assert.deepEqual([ways, notes], ['direct', ''])
   })
 
-  await t.test('a flag that overrules --ssh-way direct is named', async () => {
-    const { ways, notes } = await send('fit', '--ssh-way', 'direct', '--priority', 'low')
+  await t.test('a flag that overrules --ssh-way direct is named with --verbose', async () => {
+    const { ways, notes } = await send('fit', '--ssh-way', 'direct', '--priority', 'low', '--verbose')
     assert.equal(ways, 'relay')
     assert.match(notes, /takes the relayed way for --priority low, because/)
   })

@@ -35,7 +35,7 @@ const CHECKS: readonly (readonly string[])[] = [
 ]
 
 /** These fields tell of one run, or of the work of one way: a shell takes whole files, and an agent chunks from its store. */
-const OF_THE_RUN = /^(?:id|sshWay|at|createdAt|endedAt|durationMs|(?:sent|received|reused|wire|have|lacking)Bytes|noDifference)$/
+const OF_THE_RUN = /^(?:id|sshWay|at|createdAt|endedAt|durationMs|(?:sent|received|reused|wire|have|lacking)Bytes|noDifference|folder)$/
 
 for (const shape of ['file', 'directory', 'several'] as const)
   test(sampled(`both ways give the same events, exit codes and trees: ${shape}`), NEEDS, async (t) => {

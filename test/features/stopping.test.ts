@@ -51,10 +51,11 @@ test('a stopped member is named after a restart of the sender, is waited for on 
   await s.end('SIGTERM')
   await s.start()
   await cluster.joined(s, n1)
-  for (const { code, stderr } of await runAll('--timeout', '2m'))
-    assert.deepEqual([code, stderr.includes('are stopped: n2.')], [0, true], stderr)
-  for (const { code, stdout } of await runAll('--require-all', '--timeout', '2s'))
-    assert.deepEqual([code, /^n2.*stopped/m.test(stdout)], [3, true], stdout)
+  for (const { code, stdout, stderr } of await runAll('--no-require-all', '--timeout', '2m'))
+    assert.deepEqual([code, /\bn2\b/.test(stdout + stderr)], [0, true], stderr)
+  for (const flags of [[], ['--require-all']])
+    for (const { code, stdout } of await runAll(...flags, '--timeout', '2s'))
+      assert.deepEqual([code, /^n2.*stopped/m.test(stdout)], [3, true], stdout)
   const status = await statusOf('--api', s.http)
   assert.deepEqual([status.code, status.cluster?.alive, status.cluster?.stopped], [0, ['n1', 's'], ['n2']])
 
@@ -116,10 +117,11 @@ test('a member in the background restarts, stays away once it is retired, and co
   const names = ['N1', ...Array.from({ length: 2500 }, (_, index) => `host-${index}.zone.example.test`)]
   await seesAs(s, 'n1', 'alive')
   const list = await cluster.file('hosts', Buffer.from(names.join('\r\n')))
-  const sending = s.startCli('send', list, '--to', `@${list}`)
+  assert.match((await s.cli('send', list, '--to', `@${list}`)).stderr, /No machine has name=host-0\.zone.* and others/)
+  const sending = s.startCli('send', list, '--to', `@${list}`, '--allow', 'selector-unmatched')
   await until('n1 has the file', () => existsSync(path.join(data[0]!, 'files/hosts')))
   sending.kill('SIGINT')
-  assert.match((await sending.result).stderr, /No member has the names host-0\.zone.* and 2480 more/)
+  await sending.result
 
   assert.equal((await runCli('leave', '--api', agent!.addresses.http)).code, 0)
   await until('n1 has ended', () => !existsSync(path.join(data[0]!, 'lock')))

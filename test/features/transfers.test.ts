@@ -15,7 +15,7 @@ test('sender and receiver report the rate and the time left; afterwards no trans
   const n2 = await cluster.start('n2', { join: [n1] })
   await cluster.joined(n1, n2)
   const file = await cluster.file('release', randomBytes(40 * 2 ** 20))
-  const ordered = await n1.cli('send', file, '--to', 'all', '--dest', 'release', '--rate', '1MB', '--detach', '--json')
+  const ordered = await n1.cli('send', file, '--to', 'all', '--no-here', '--dest', 'release', '--rate', '1MB', '--detach', '--json')
   assert.equal(ordered.code, 0, ordered.stderr)
   for (const [agent, kind, from] of [
     [n1, 'send', undefined],

@@ -45,7 +45,7 @@ test('updates of files', async (t) => {
   const [a, b, shop] = members as [Agent, Agent, Agent]
   await cluster.joined(seed, ...members)
   const order = (source: string, dest: string, fields: object = {}): Promise<DeliveryInfo> =>
-    seed.api('POST', '/v1/deliveries?reply=end', { source, dest, selector: 'all', differences: 'always', ...fields })
+    seed.api('POST', '/v1/deliveries?reply=end', { source, dest, selector: 'all', here: false, differences: 'always', ...fields })
   const kept = (contentId = ''): Promise<void> =>
     until('the sender has kept the version', async () => {
       const names = await readdir(path.join(seed.dataDirectory, 'kept-versions')).catch(() => [])

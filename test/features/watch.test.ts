@@ -71,7 +71,7 @@ test('send --watch', { concurrency: true }, async (t) => {
 
   await t.test('delivers at once and after each change, with the other flags; Ctrl-C ends it', async (t) => {
     write(at('site/a'), '0')
-    const cli = startWatch(t, sender, at('site'), '--to', 'all', '--dest', 'www/site', '--mkdir', '--mode', '0640', '--json')
+    const cli = startWatch(t, sender, at('site'), '--to', 'all', '--no-here', '--dest', 'www/site', '--mkdir', '--mode', '0640', '--json')
     await has(member, 'www/site/a', '0')
     // More deliveries than Node allows listeners without a warning.
     for (let count = 1; count <= 11; count++) {
@@ -117,7 +117,7 @@ test('send --watch', { concurrency: true }, async (t) => {
   // These two mostly wait, so they run beside the next ones.
   const retrying = t.test('a failed delivery is said and tried again with growing pauses', async (t) => {
     write(at('app.conf'), 'one')
-    const cli = startWatch(t, sender, at('app.conf'), '--to', 'all', '--dest', 'etc/app.conf')
+    const cli = startWatch(t, sender, at('app.conf'), '--to', 'all', '--no-here', '--dest', 'etc/app.conf')
     await until('it has failed twice', () => /trying again in 1\.0 s[^]*trying again in 2\.0 s/.test(cli.complained()))
     assert.match(cli.printed(), /n1: failed {2}dest-missing-directory/)
     fs.mkdirSync(member.received('etc'))
@@ -202,7 +202,8 @@ test('send --watch', { concurrency: true }, async (t) => {
       [[file, '--watch', '--api', `${nextAddress()}:${await freePort()}`], 4, /No agent answers/],
     ]
     for (const [args, code, message] of cases) {
-      const result = await runCli('send', '--to', 'all', '--api', sender.http, ...args)
+      const usual = Object.entries({ '--to': 'all', '--api': sender.http }).filter(([flag]) => !args.includes(flag))
+      const result = await runCli('send', ...usual.flat(), ...args)
       assert.equal(result.code, code, result.stderr)
       assert.match(result.stderr, message)
     }

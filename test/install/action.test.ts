@@ -152,6 +152,12 @@ echo 'c\\d' | cat -v >> /srv/hooked"`
     assert.equal(runner.outputs, 'done-hosts=\nfailed-hosts=web1,web2\nexit-code=3\n')
   })
 
+  await t.test('an exclusion that is a list is refused, unless the input allow has its code', async () => {
+    const inputs = { destination: '/srv/listed', arguments: "--delete --exclude 'uploads/, .env'" }
+    assert.match(await runner.run(inputs, 1), /--allow exclusion-misread/)
+    await runner.run({ ...inputs, allow: 'source-empty,\nexclusion-misread\n' })
+  })
+
   await t.test('when a pattern matches one file, the destination is still a directory', async () => {
     await runner.run({ source: 'build/*', destination: '/srv/one', arguments: '--mkdir' })
     assert.deepEqual(readdirSync(hosts.at(1, '/srv/one')), ['restart'])

@@ -57,7 +57,7 @@ async function openSite(all: TestContext, isViaSeeds = false): Promise<Site> {
     const home = path.join(cluster.directory, randomUUID())
     await mkdir(home)
     const environment = { ...newUser(home), http_proxy: proxy.origin, https_proxy: proxy.origin }
-    const full = `cd; ${before}; lines=$(polycast cache env); eval "$lines"; ${script}`
+    const full = `cd; ${before}; lines=$(polycast cache env $FLAGS); eval "$lines"; ${script}`
     return { ...(await startShell(t, agent, full, environment).result), home }
   }
   return { agents: agents as [Agent, Agent, Agent], hub, servers: { pypi, wheels, npm, debian, files, proxy }, run }
@@ -272,9 +272,9 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     const byFlag = await run(t, a, `unset http_proxy; uv pip install --index-url ${index} --target . shared`)
     await assertGot(byFlag, { 'shared/data.bin': 'private' })
     const script = 'unset http_proxy UV_NO_CONFIG; uv sync; cp .venv/lib/*/site-packages/shared/data.bin .'
-    const byProject = await run(t, a, script, `echo '${project}' > pyproject.toml`)
+    const byProject = await run(t, a, script, `echo '${project}' > pyproject.toml; FLAGS=--allow=index-replaced`)
     await assertGot(byProject, { 'data.bin': 'private' })
-    assert.match(byProject.stderr, /pyproject\.toml names another source/)
+    assert.match((await run(t, a, 'true', `echo '${project}' > pyproject.toml`)).stderr, /pyproject\.toml names the source/)
   })
 
   await all.test("npm's lock file names no cache, and npm ci at another node reads no tarball again", needsClients('npm'), async (t) => {

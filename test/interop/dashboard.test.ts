@@ -86,7 +86,14 @@ test('the dashboard', async (all) => {
     // At c a file is in the way of the directory.
     await cluster.file('data-c/files/in', Buffer.from('x'))
     const source = await cluster.file('app.bin', sampleBytes('dashboard', MIB))
-    await a.api('POST', '/v1/deliveries?reply=end', { source, selector: 'all', name: MARKUP, dest: 'in/app', createDirectories: true })
+    await a.api('POST', '/v1/deliveries?reply=end', {
+      source,
+      selector: 'all',
+      here: false,
+      name: MARKUP,
+      dest: 'in/app',
+      createDirectories: true,
+    })
     await shows(panel(page, 'Delivery'), '1 of 2 has it')
     assert.equal(await page.locator('.delivery h2 bdi').textContent(), MARKUP)
     await shows(panel(page, 'Failures'), /1 node dest-missing-directory \S+ is on the way to the destination, but .* is not a directory/)
@@ -111,7 +118,7 @@ test('the dashboard', async (all) => {
     await fetch(`http://${a.http}/v1/topics/news/eu`, { method: 'POST', body: 'hello' })
     await fetch(`http://${c.http}/v1/streams/cam1`, { method: 'PUT', body: sampleSound(0, 10) })
     const source = await cluster.file('slow.bin', sampleBytes('slow', 16 * MIB))
-    const order = { source, selector: 'all', dest: 'slow', release: true, batch: '1', rateBytesPerSec: 128 * KIB, id: 'slow' }
+    const order = { source, selector: 'all', here: false, dest: 'slow', release: true, batch: '1', rateBytesPerSec: 128 * KIB, id: 'slow' }
     await a.api('POST', '/v1/deliveries?reply=start', order)
     await shows(panel(page, 'Batches'), 'None of 2 has begun')
     await shows(panel(page, 'Delivery'), /\d % of the bytes at least \d.* left/)

@@ -49,7 +49,7 @@ test('vsftpd gives files in clear text and with TLS', { skip: VSFTPD === undefin
   const bytes = sampleBytes('ftp', 3 * MIB)
   const put = async (name: string, content: Uint8Array, mode = 0o644): Promise<void> => {
     const file = await cluster.file(`site/${name}`, content)
-    await Promise.all([utimes(file, 1e9, 1e9), chmod(file, mode)])
+    await Promise.all([utimes(file, 1_600_000_123, 1_600_000_123), chmod(file, mode)])
   }
   await Promise.all([put('a b/ü.bin', bytes), put('empty', Buffer.alloc(0)), put('closed', bytes, 0o600)])
   await mkdir(path.join(cluster.directory, 'site/folder'))
@@ -71,8 +71,9 @@ test('vsftpd gives files in clear text and with TLS', { skip: VSFTPD === undefin
       assert.ok((await seed.contents()).some((content) => content.name === 'ü.bin'))
       assert.equal((await n1.get(url, { output })).error, undefined)
       assert.deepEqual([await hashOf(output), await seed.metric(RECEIVED)], [sha256(bytes), before + bytes.length])
-      assert.equal((await n1.get(`${site}/empty`, { output })).error, undefined)
-      assert.equal((await readFile(output)).length, 0)
+      assert.equal((await n1.get(`${site}/empty`, { output })).error?.code, 'source-empty')
+      assert.equal((await n1.get(`${site}/empty`, { output: `${output} ${name}` })).error, undefined)
+      assert.equal((await readFile(`${output} ${name}`)).length, 0)
 
       const source = createFtpSource(new URL(url), { authorities: [CERTIFICATE] })
       const { validator, chunks } = await source.open({ signal: t.signal })

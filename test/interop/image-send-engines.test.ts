@@ -57,15 +57,16 @@ test('engines get an image that is in no registry, under its id', async (t) => {
     }
   })
 
-  await t.test('when podman has an older build under localhost/, which it prefers, the send warns of it', async () => {
-    const sendShop = (name: string): Promise<string> => sh(`${BUILT} save -q shop:2 | ${send} - --as ${name} --engine podman 2>&1`)
+  await t.test('when podman has an older build under localhost/, which it prefers, the send fails', async () => {
+    const sendShop = (name: string): Promise<string> =>
+      sh(`${BUILT} save -q shop:2 | ${send} - --as ${name} --engine podman 2>&1 || echo exit code $?`)
     const id = await build('shop:2')
     await sh('podman tag unmirrored.example.test/app:1 localhost/shop:2')
-    assert.match(await sendShop('shop:2'), /On receiver, podman still takes the short name for another image, localhost\/shop:2\./)
+    assert.match(await sendShop('shop:2'), /podman takes its short name for another image, localhost\/shop:2\..*exit code 3/s)
     assert.notEqual(await idIn['podman']!('shop:2'), id)
     await sendShop('localhost/shop:2')
     assert.equal(await idIn['podman']!('shop:2'), id)
-    assert.doesNotMatch(await sendShop('shop:2'), /short name/)
+    assert.doesNotMatch(await sendShop('shop:2'), /short name|exit code/)
   })
 
   await t.test('after the sender has gone, engines still pull the image by name from the mirror', async () => {

@@ -22,7 +22,6 @@ import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js
 import { forceVerdict, programWithoutJudge } from '../testing/forced-verdicts.ts'
 import { knowsPublishers, messagesIn, missedIn, publish, subscribe } from '../testing/topic-lines.ts'
 import { Minio, REGION, skipWithoutMinio } from './testing/minio.ts'
-import { upgradeInPlace } from './testing/upgrade-in-place.ts'
 import { programOf, SECOND_BUILD, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_3, VERSION_0_4 } from './testing/released-programs.ts'
 
 /** Each version has to be built first. So a sample has only the oldest and the newest one. */
@@ -41,7 +40,8 @@ test('old and new agents deliver to each other, and share events, state and depa
     const others = agents.filter((agent) => agent !== sender)
     const bytes = sampleBytes(sender.name, 6 * MIB)
     const dest = `${sender.name}.bin`
-    const delivery = await sender.send(await cluster.file(dest, bytes), { selector: 'all', dest })
+    // Version 0.1 refuses the field `here`.
+    const delivery = await sender.send(await cluster.file(dest, bytes), { selector: 'all', dest, here: undefined })
     for (const member of others) {
       assert.equal(receiptOf(delivery, member.name).status, 'done', `from ${sender.name} to ${member.name}`)
       assert.equal(await hashOf(member.received(dest)), sha256(bytes))
@@ -76,7 +76,7 @@ test('old and new agents deliver to each other, and share events, state and depa
     ] as const) {
       const bytes = sampleBytes(`large from ${sender.name}`, MIN_LANE_CONTENT_BYTES + MIB)
       const dest = `large-${sender.name}.bin`
-      const delivery = await sender.send(await cluster.file(dest, bytes), { selector: `name=${receiver.name}`, dest })
+      const delivery = await sender.send(await cluster.file(dest, bytes), { selector: `name=${receiver.name}`, dest, here: undefined })
       assert.equal(delivery.state, 'done', JSON.stringify(delivery))
       assert.equal(await hashOf(receiver.received(dest)), sha256(bytes))
     }
@@ -242,10 +242,6 @@ test('releases of version 0.2 are undone beside its agents, and after the upgrad
 })
 
 // test/packages/earlier-releases.test.ts does the same with the releases before it.
-test('the data directories of 0.4.0 go on delivering after an upgrade and a chown -R', { skip: skipWithout(VERSION_0_4) }, (t) =>
-  upgradeInPlace(t, programOf(VERSION_0_4)),
-)
-
 test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipWithout(VERSION_0_2) || skipWithoutMinio }, async (t) => {
   const cluster = await Cluster.open(t)
   const main = programOf(VERSION_0_2)
@@ -264,7 +260,8 @@ test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipW
     rmSync(folder, { recursive: true, force: true })
     mkdirSync(folder, { recursive: true })
     writeFileSync(path.join(folder, 'own.log'), '')
-    const order = { source: `s3://web/${prefix}/`, selector: `name=${to.name}`, dest: 'site', s3, placing: { delete: true }, ...more }
+    const deleting = { placing: { delete: true }, ...(from !== old && { allow: ['delete-removes-most'] }) }
+    const order = { source: `s3://web/${prefix}/`, selector: `name=${to.name}`, dest: 'site', s3, ...deleting, ...more }
     const answer = await from.api<DeliveryInfo | { delivery?: DeliveryInfo; error: ErrorBody }>('POST', '/v1/deliveries?reply=end', order)
     const delivery = 'id' in answer ? answer : answer.delivery
     return [(delivery?.members[0]?.receipt?.error ?? answer.error)?.code ?? 'done', readdirSync(folder).toSorted()]
@@ -290,7 +287,7 @@ test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipW
     const server = await FtpServer.start()
     t.after(() => server.close())
     server.put('by-ftp', Buffer.from('by FTP'))
-    const order = { source: server.url('by-ftp').href, dest: 'site/', placing: {} }
+    const order = { source: server.url('by-ftp').href, dest: 'site/', placing: {}, s3: {} }
     assert.deepEqual(await send(sender, old, 'plain', order), ['done', ['by-ftp', 'own.log']])
   })
 

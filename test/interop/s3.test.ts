@@ -157,7 +157,7 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = undefined
   })
 
-  await t.test('archived objects are left out and named, unless they are restored or were delivered before', async () => {
+  await t.test('archived objects are refused, or left out and named, unless they are restored or were delivered before', async () => {
     await minio.put('private/cold/delivered', 'delivered')
     assert.equal((await get(asker, { source: 's3://private/cold/', s3: access })).error, undefined)
     for (const key of ['restored', 'deep/archived']) await minio.put(`private/cold/${key}`, key)
@@ -167,12 +167,30 @@ test('sources in S3', { skip }, async (t) => {
       return true
     }
     const output = newPath()
-    const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output })
+    assert.equal((await get(asker, { source: 's3://private/cold/', s3: access, output })).error?.code, 'source-incomplete')
+    const refused = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all')
+    assert.match(refused.stderr, /deep\/archived was left out.*--exclude.*--allow source-incomplete/s)
+    assert.equal(refused.code, 1)
+    const excluded = await cli(
+      asker,
+      variables,
+      'send',
+      's3://private/cold/',
+      '--to',
+      'all',
+      '--dry-run',
+      '--exclude',
+      'archived',
+      '--exclude',
+      'delivered',
+    )
+    assert.equal(excluded.code, 0, excluded.stderr)
+    const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output, allow: ['source-incomplete'] })
     assert.deepEqual(await filesIn(output), { delivered: 'delivered', restored: 'restored' })
     assert.deepEqual(result?.warnings, ['s3://private/cold/deep/archived was left out: it is archived, and has to be restored first.'])
     await mkdir(other.received('cold/deep'), { recursive: true })
     await writeFile(other.received('cold/deep/archived'), 'kept')
-    const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete')
+    const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--allow', 'source-incomplete')
     assert.equal(sent.code, 0, sent.stderr)
     assert.deepEqual(await filesIn(other.received('cold')), { 'deep/archived': 'kept', delivered: 'delivered', restored: 'restored' })
     const included = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--include', 'archived')
@@ -262,11 +280,12 @@ test('sources in S3', { skip }, async (t) => {
   await t.test('rules apply to a prefix, and one without files needs --allow-empty', async () => {
     const objects = { '.polycastignore': '*.log\r\n', 'a.log': 'x', 'b.tmp': 'x', index: 'x' }
     await Promise.all(Object.entries({ ...objects, '': '' }).map(([key, text]) => minio.put(`private/chosen/${key}`, text)))
-    const send = (...flags: string[]): Promise<CliResult> => cli(asker, variables, 'send', 's3://private/chosen/', '--to', 'all', ...flags)
+    const send = (...flags: string[]): Promise<CliResult> =>
+      cli(asker, variables, 'send', 's3://private/chosen/', '--to', 'all', '--no-here', ...flags)
     await mkdir(other.received('chosen'))
     for (const name of ['own.log', 'own.tmp', 'own']) await writeFile(other.received(`chosen/${name}`), '')
-    assert.match((await send('--dry-run', '--delete')).stdout, /other: would write 3 files, remove 2 files/)
-    assert.equal((await send('--delete', '--exclude', '*.tmp')).code, 0)
+    assert.match((await send('--dry-run', '--delete', '--max-delete', '2')).stdout, /other: would write 3 files, remove 2 files/)
+    assert.equal((await send('--delete', '--max-delete', '1', '--exclude', '*.tmp')).code, 0)
     assert.deepEqual((await readdir(other.received('chosen'))).toSorted(), ['.polycastignore', 'index', 'own.log', 'own.tmp'])
     for (const key of Object.keys(objects)) await minio.remove(`private/chosen/${key}`)
     assert.match((await send()).stderr, /--allow-empty/)
@@ -280,14 +299,14 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = slowDown
     await mkdir(other.received('last'))
     for (const name of ['own.log', 'own']) await writeFile(other.received(`last/${name}`), '')
-    const sent = await cli(asker, {}, 'send', source, '--to', 'name=other', '--delete')
+    const sent = await cli(asker, {}, 'send', source, '--to', 'name=other', '--delete', '--max-delete', '1', '--stale-if-error')
     assert.equal(sent.code, 0, sent.stderr)
     assert.match(sent.stderr, /last known content/)
     assert.deepEqual((await readdir(other.received('last'))).toSorted(), ['.polycastignore', 'index', 'own.log'])
     minio.fault = undefined
   })
 
-  await t.test('keys that cannot be paths are named by get and send', async () => {
+  await t.test('keys that cannot be paths are refused, or else named, by get and send', async () => {
     const bad = '<Contents><Key>site/../../x</Key><Size>1</Size></Contents></ListBucketResult>'
     minio.fault = ({ isListing }, answer, response) => {
       if (isListing) void buffer(answer).then((xml) => response.end(String(xml).replace('</ListBucketResult>', bad)))
@@ -299,7 +318,8 @@ test('sources in S3', { skip }, async (t) => {
       ['get', '-o', path.join(output, 'site')],
       ['send', '--to', 'all'],
     ]) {
-      const result = await cli(asker, variables, ...args, 's3://private/site/')
+      assert.equal((await cli(asker, variables, ...args, 's3://private/site/')).code, 1)
+      const result = await cli(asker, variables, ...args, 's3://private/site/', '--allow', 'source-incomplete')
       assert.equal(result.code, 0, result.stderr)
       assert.match(result.stderr, /s3:\/\/private\/site\/\.\.\/\.\.\/x was left out: the name "\.\." could lead out/)
     }
@@ -336,7 +356,10 @@ function cli(agent: Agent, env: Record<string, string>, ...args: string[]): Prom
   return watchCli(spawn(process.execPath, [MAIN, ...args, '--api', agent.http], { ...options, stdio: ['ignore', 'pipe', 'pipe'] })).result
 }
 
-async function get(agent: Agent, order: { source: string; s3?: S3Access | undefined; output?: string }): Promise<GetInfo> {
+async function get(
+  agent: Agent,
+  order: { source: string; s3?: S3Access | undefined; output?: string; allow?: string[] },
+): Promise<GetInfo> {
   const answer = await agent.api<GetInfo | { get: GetInfo; error: ErrorBody }>('POST', '/v1/gets?reply=end', order)
   return 'get' in answer ? answer.get : answer
 }

@@ -75,7 +75,7 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
     await kube.run('halt', 'n3')
     await kube.shell('kubectl delete node n3; k delete pod --field-selector spec.nodeName=n3 --force')
     await kube.until(`${AT_SEED} members | grep -E '^n3 +left'`)
-    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --dest again`), /3 of 3 members have/)
+    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --no-here --dest again`), /3 of 3 members have/)
   })
 
   await t.test("the manual's removal leaves the nodes' configuration as it was", async () => {

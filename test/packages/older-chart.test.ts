@@ -22,7 +22,7 @@ test('an older release on real kubelets, with Helm 3', async (t) => {
   const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=1'
   const sendToAll = async (dest: string): Promise<void> => {
     await kube.until(`[ $(${AT_SEED} members | grep -cw alive) = 3 ]`)
-    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --dest ${dest}`), /2 of 2 members have/)
+    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --no-here --dest ${dest}`), /2 of 2 members have/)
   }
 
   await t.test("an upgrade from the last release's chart keeps the seed's volume and the delivered files", async () => {

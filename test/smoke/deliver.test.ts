@@ -38,7 +38,7 @@ async function sendVersions({ cluster, sender, members }: Site): Promise<void> {
   const bytes = sampleBytes('first', 24 * MIB)
   const file = await cluster.file('app.bin', bytes)
 
-  const sent = await sender.cli('send', file, '--to', 'all', '--dest', 'app.bin', '--json')
+  const sent = await sender.cli('send', file, '--to', 'all', '--no-here', '--dest', 'app.bin', '--json')
   assert.equal(sent.code, 0, sent.stderr)
   const events = eventsOf(sent)
   const last = events.at(-1)

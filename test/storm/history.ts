@@ -2,6 +2,7 @@
  * The history of a storm: all that was asked of the agents, done to them, and seen of them. It is plain data, and the checks read nothing
  * else. Times are milliseconds since the storm's start. A time that is left out has not come yet.
  */
+import type { ErrorCode } from '#src/agent/base/error-table.js'
 import type { Line } from '../testing/topic-lines.ts'
 
 /** Stands for the web server, the registry and the hub where a fault or a wait names its parties. */
@@ -24,6 +25,8 @@ export interface History {
   readonly orders: Order[]
   readonly sightings: Sighting[]
   readonly edits: Edit[]
+  /** The marks of edits that were found at the end, at destinations and in rescue folders. */
+  keptMarks?: readonly string[]
   readonly damages: Damage[]
   readonly cleanings: Cleaning[]
   readonly collections: Collection[]
@@ -70,6 +73,8 @@ export interface Damage {
   readonly member: string
   /** Relative to the data directory. */
   readonly path: string
+  /** The file has vanished. */
+  readonly isLoss?: boolean
 }
 
 /** Packets from the first member to the second are dropped. */
@@ -102,7 +107,14 @@ export interface Order extends Span {
   /** The node where it was given. */
   readonly at: string
   readonly source: SourceFacts
-  readonly here?: boolean
+  /** It has `--no-here`, so its own node is not meant. */
+  readonly omitsSender?: boolean
+  /** It asks to discard the machines' own files, by `--delete` or as a get. */
+  readonly isDeleting?: boolean
+  /** It is a release with a shared path, which later releases have to share too. */
+  readonly isSharing?: boolean
+  /** The scene has given it a cause to be refused with this code. */
+  readonly mistake?: ErrorCode | undefined
   /** The agent has made its own copy of the source when it accepts the order. */
   readonly isCopied?: boolean
   readonly isRolling?: boolean
@@ -111,8 +123,6 @@ export interface Order extends Span {
   readonly isHurried?: boolean
   /** The order has a timeout, which makes it wait for members that are down. */
   readonly hasTimeout?: boolean
-  /** It has `--require-all`. */
-  readonly requiresAll?: boolean
   /** It was given after the storm, to show that the cluster works again. */
   readonly isAfterwards?: boolean
   acceptedAt?: number
@@ -148,8 +158,8 @@ export interface Result {
   readonly contentId?: string | undefined
   /** Left out for an order by the API. */
   readonly exitCode?: number | undefined
-  /** The members that a warning names as stopped. */
-  readonly stopped?: readonly string[] | undefined
+  /** The members that a standing order names as owed. */
+  readonly owed?: readonly string[] | undefined
 }
 
 /** The files at a destination of one member. */
@@ -162,6 +172,8 @@ export interface Sighting {
   readonly isRelease: boolean
   /** All members write to this one destination. */
   readonly isShared?: true
+  /** The release in use links to the shared directory. */
+  readonly isSharing?: true
   readonly files: Hashes
 }
 
@@ -171,6 +183,8 @@ export interface Edit {
   readonly place: string
   readonly member: string
   readonly path: string
+  /** The new bytes, if they have to survive. They need not if the owner has overwritten them, or has raced with a rename. */
+  mark?: string | undefined
 }
 
 /** A cleaner has removed a staged file. `place` is missing if the stage does not show its destination. */

@@ -17,7 +17,7 @@ test('the doctor names the machine that deliveries wait for', async (t) => {
   const agents = await agentsOn(cluster, lan, [0, 1, 2, 3])
   const h0 = agents[0] as Agent
   const file = await cluster.file('release', randomBytes(4 * 2 ** 20))
-  const sent = await h0.cli('send', file, '--to', 'all', '--dest', 'release')
+  const sent = await h0.cli('send', file, '--to', 'all', '--no-here', '--dest', 'release')
   assert.equal(sent.code, 0, sent.stderr)
   for (const target of [[], ['h2']]) {
     const { code, stdout } = await h0.cli('doctor', ...target, '--json')

@@ -25,11 +25,11 @@ async function follow(t: TestContext, page: string, machines: ManualMachines, st
   }
 }
 
-async function run(machines: ManualMachines, { language, text }: Block): Promise<string> {
+async function run(machines: ManualMachines, { language, text }: Block, code: number = 0): Promise<string> {
   if (language === 'sh') return machines.run(text)
   const [command = '', ...lines] = text.split('\n')
   assert.match(command, /^\$ /, 'a block without a command needs a step')
-  const output = await machines.run(command.slice(2))
+  const output = await machines.run(command.slice(2), 's1', code)
   assertShows(
     output,
     lines.filter((line) => !SERVICE_LINE.test(line)),
@@ -167,10 +167,10 @@ test('releases', NEEDS, async (t) => {
       await machines.run(release('v5'))
       await pause('v6')
       await machines.run('polycast deliveries cancel v6')
-      await run(machines, block)
+      await run(machines, block, 3)
     },
     '--shared': async (block) => {
-      await machines.run('mkdir app/storage; echo KEY=1 > app/.env')
+      await machines.run('mkdir app/storage; echo KEY=1 > env; polycast send env --to role=web --dest /srv/app/shared/.env --mkdir')
       await run(machines, block)
       await machines.run('on web1 test -L /srv/app/current/.env -a -d /srv/app/shared/storage')
     },

@@ -88,7 +88,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     for (let k = 0; k < files; k++) await cluster.file(`release/f${k}`, sampleBytes(`file ${k}`, 48 * 1024))
     const release = path.join(cluster.directory, 'release')
     const deliver = async (): Promise<number> => {
-      const events = eventsOf(await origin.cli('send', release, '--to', 'all', '--dest', 'release', '--json'))
+      const events = eventsOf(await origin.cli('send', release, '--to', 'all', '--no-here', '--dest', 'release', '--json'))
       const last = events.at(-1)
       assert.ok(last?.event === 'done', JSON.stringify(last))
       return last.delivery.sentBytes
@@ -118,7 +118,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     const file = await cluster.file('rated.bin', sampleBytes('rated', 12 * MIB))
     const before = lan.counters()
     const begunAt = performance.now()
-    const { code, stderr } = await origin.cli('send', file, '--to', 'all', '--dest', 'rated.bin', '--rate', '16mbit')
+    const { code, stderr } = await origin.cli('send', file, '--to', 'all', '--no-here', '--dest', 'rated.bin', '--rate', '16mbit')
     const seconds = (performance.now() - begunAt) / 1000
     assert.equal(code, 0, stderr)
     const after = lan.counters()

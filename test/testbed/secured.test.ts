@@ -36,7 +36,7 @@ async function watched(t: TestContext, prefix: string, isSecured: boolean): Prom
   const bytes = Buffer.alloc(3_000_000, CONTENT)
   for (let at = 0; at < bytes.length; at += 1000) bytes.write(String(at), at)
   // Compression would hide the text too.
-  const sent = await agents[0]!.cli('send', await cluster.file(FILE, bytes), '--to', 'all', '--dest', FILE, '--no-compress')
+  const sent = await agents[0]!.cli('send', await cluster.file(FILE, bytes), '--to', 'all', '--no-here', '--dest', FILE, '--no-compress')
   assert.equal(sent.code, 0, sent.stderr)
   for (const agent of agents.slice(1)) assert.equal(await hashOf(agent.received(FILE)), sha256(bytes))
   await until('the last packets are out', async () => (await watches[0]!.do({ texts: [] })).bytes > bytes.length)

@@ -151,7 +151,7 @@ test("logins of one group share a destination's releases, and run none of each o
   const state = (): Promise<string> => hosts.must(1, 'cd /srv/app; cat current/version /home/*/ran; stat -c %U releases/* | sort')
 
   receiptsOf(await release('deploy', 'one', '--shared', 'logs/', '--then', 'echo deploy $(id -un) >>~/ran'), 0)
-  const second = await release('other', 'two', '--shared', 'logs/')
+  const second = await release('other', 'two', '--no-then')
   assert.equal(second.stderr, '')
   receiptsOf(second, 0)
   assert.equal(receiptsOf(await as('other', 'undo', '/srv/app'), 3)['web1']!.error!.code, 'hook-unknown')
@@ -176,7 +176,9 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
     source(hosts, 'small', 1000)
     receiptsOf(await start('send', 'small').result, 0)
     assert.equal(await hosts.must(1, `grep -rlE 'PRIVATE KEY-|pcl1[.][a-zA-Z0-9_-]{43}' /home /var/tmp /tmp /dev/shm || true`), '')
-    assert.equal(await hosts.must(1, 'find /var/tmp /tmp -mindepth 1 -maxdepth 1 -perm /077; ss -Hlun'), '')
+    // Other users may enter only the folder of the empty files that tell them of a delivery.
+    const reachable = `find /var/tmp /tmp -mindepth 1 -maxdepth 1 -perm /077 -printf '%f %m\\n'; find /var/tmp/polycast-lists-* -type f ! -empty`
+    assert.equal(await hosts.must(1, `${reachable}; ss -Hlun`), 'polycast-lists-2001 711\n')
     running.kill('SIGKILL')
     await untilQuiet(hosts, 0, 1, 2)
     assert.equal(existsSync(hosts.at(1, '/home/deploy/large')), false)
@@ -211,7 +213,7 @@ test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t)
 
   await t.test('a host switches to a release even if it has switched to an older one with the same id', async () => {
     await hosts.must(1, 'rm /home/deploy/app/.polycast-orders.json')
-    await hosts.must(0, 'echo three >app/version; polycast send app --ssh web1 --release --id v1')
+    await hosts.must(0, 'echo three >app/version; polycast send app --ssh web1 --release --id v1 --no-then')
     assert.equal(await hosts.must(1, 'cat /home/deploy/app/current/version'), 'three\n')
   })
 

@@ -37,7 +37,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
   const agentOf = (machine: Machine): Promise<AgentInfo> => askDistantApi(machine, 'GET', '/v1/agent')
   const upgrade = async (...words: string[]): Promise<DeliveryInfo & { code: number | null }> => {
     // The trial's time is also the limit for the new agent's start, which takes seconds on a busy machine.
-    const result = await hq.run(['upgrade', '--trial', '20s', ...words, '--json'])
+    const result = await hq.run(['upgrade', ...(words.includes('--trial') ? [] : ['--trial', '20s']), ...words, '--json'])
     const { delivery } = eventsOf(result).at(-1) as { delivery?: DeliveryInfo }
     assert.ok(delivery, result.stdout + result.stderr)
     return { ...delivery, code: result.code }
@@ -84,7 +84,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
     await till2!.must(['down'])
     // Nobody is there to try it, so the command does not wait.
     const untried = await upgrade(next, '--to', 'role=till,name=till2')
-    assert.deepEqual([untried.code, untried.error?.code], [3, 'delivery-waiting'])
+    assert.deepEqual([untried.code, untried.owed], [0, ['till2']])
     await hq.must(['deliveries', 'cancel', untried.id])
     const delivery = await upgrade(foreign, next, '--to', 'all')
     assert.deepEqual([delivery.code, delivery.state], [3, 'standing'], JSON.stringify(delivery.members))

@@ -213,7 +213,17 @@ async function openBed(t: TestContext, hosts: readonly number[]): Promise<Bed> {
 function sender({ cluster }: Bed, agent: Agent): (name: string, mebibytes: number, ...flags: string[]) => Promise<void> {
   return async (name, mebibytes, ...flags) => {
     const file = await cluster.file(name, sampleBytes(name, mebibytes * MIB))
-    await run(agent, 'send', file, '--id', `${name}-id`, '--dest', name, ...(flags.includes('--to') ? [] : ['--to', 'all']), ...flags)
+    await run(
+      agent,
+      'send',
+      file,
+      '--id',
+      `${name}-id`,
+      '--dest',
+      name,
+      ...(flags.includes('--to') ? [] : ['--to', 'all', '--no-here']),
+      ...flags,
+    )
   }
 }
 

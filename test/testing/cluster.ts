@@ -19,6 +19,7 @@ import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
 import type { TestContext } from 'node:test'
+import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import type { DeliveryEvent, DeliveryInfo, GetInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { ContentList } from '#src/agent/api/http/schemas/schemas.js'
@@ -250,6 +251,11 @@ export class Cluster {
   }
 }
 
+interface TestOrder extends Pick<SendOrder, 'selector' | 'dest' | 'id' | 'timeoutMs' | 'allow'> {
+  /** Undefined leaves the field out. */
+  readonly here?: boolean | undefined
+}
+
 /** One agent, over all its starts: a restarted one has the same name, data directory and ports. */
 export class Agent {
   readonly name: string
@@ -278,11 +284,12 @@ export class Agent {
     // By default, the time of earlier transfers would decide whether an update travels as a difference.
     const isOwnBuild = (this.#options.main ?? MAIN).startsWith(path.join(import.meta.dirname, '../../..'))
     const port = (known: string): string => known.split(':').at(-1) || '0'
+    const ports = { 'gossip-port': port(this.gossip), 'swarm-port': port(this.swarm), 'http-port': port(this.http) }
+    const usual = { name: this.name, data: this.dataDirectory, bind: this.address, ...ports, ...(isOwnBuild && { differences: 'off' }) }
     const args = [
-      ...['agent', '--name', this.name, '--data', this.dataDirectory, '--bind', this.address],
-      ...['--gossip-port', port(this.gossip), '--swarm-port', port(this.swarm), '--http-port', port(this.http)],
+      'agent',
+      ...Object.entries(usual).flatMap(([name, value]) => (flags.includes(`--${name}`) ? [] : [`--${name}`, value])),
       ...join.flatMap((other) => ['--join', other.gossip]),
-      ...(isOwnBuild && !flags.includes('--differences') ? ['--differences', 'off'] : []),
       ...flags,
     ]
     const child = launch(launcher, args, this.#options.main)
@@ -420,19 +427,25 @@ export class Agent {
   }
 
   /** Orders a delivery and gives it as it ended. */
-  async send(source: string, order: { selector: string; dest?: string; id?: string; timeoutMs?: number }): Promise<DeliveryInfo> {
-    const answer = await this.api<DeliveryInfo | { delivery?: DeliveryInfo; error: ErrorBody }>('POST', '/v1/deliveries?reply=end', {
-      source,
-      ...order,
-    })
+  async send(source: string, order: TestOrder): Promise<DeliveryInfo> {
+    const answer = await this.api<DeliveryInfo | { delivery?: DeliveryInfo; error: ErrorBody }>(
+      'POST',
+      '/v1/deliveries?reply=end',
+      this.#bodyOf(source, order),
+    )
     if (!('error' in answer) || 'members' in answer) return answer
     assert.ok(answer.delivery !== undefined, answer.error.message)
     return answer.delivery
   }
 
   /** Orders a delivery and gives it as it began. */
-  async begin(source: string, order: { selector: string; dest?: string; id?: string; timeoutMs?: number }): Promise<DeliveryInfo> {
-    return await this.api<DeliveryInfo>('POST', '/v1/deliveries?reply=start', { source, ...order })
+  async begin(source: string, order: TestOrder): Promise<DeliveryInfo> {
+    return await this.api<DeliveryInfo>('POST', '/v1/deliveries?reply=start', this.#bodyOf(source, order))
+  }
+
+  /** Most tests have one agent send and the others receive, so the sender is left out unless the order names it or says otherwise. */
+  #bodyOf(source: string, order: TestOrder): object {
+    return { source, ...(!order.selector.split(',').includes(`name=${this.name}`) && { here: false }), ...order }
   }
 
   async delivery(id: string): Promise<DeliveryInfo> {
@@ -455,7 +468,7 @@ export class Agent {
   }
 
   /** Fetches a URL or a content id into this agent's store, or into a file; gives the get as it ended. */
-  async get(source: string, order: { output?: string; digest?: string } = {}): Promise<GetInfo> {
+  async get(source: string, order: { output?: string; digest?: string; staleIfError?: boolean } = {}): Promise<GetInfo> {
     const answer = await this.api<GetInfo | { get: GetInfo; error: ErrorBody }>('POST', '/v1/gets?reply=end', { source, ...order })
     return 'get' in answer ? answer.get : answer
   }

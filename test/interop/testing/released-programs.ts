@@ -11,7 +11,8 @@ export const SECOND_BUILD = '80253fad'
 export const VERSION_0_3 = 'c1785888'
 export const VERSION_0_4 = '38dd63f0'
 const VERSION_0_5 = 'ffe55930'
-export const RELEASES: readonly string[] = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4, VERSION_0_5]
+export const VERSION_0_6 = '9d5d2aee'
+export const RELEASES: readonly string[] = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4, VERSION_0_5, VERSION_0_6]
 const ROOT = path.join(import.meta.dirname, '../../../..')
 
 export function skipWithout(commit: string): string | false {

@@ -89,36 +89,47 @@ describe('destinations', () => {
   )
 })
 
+describe('losses', () => {
+  const edits = [{ at: 105_000, place: PLACE, member: 'm', path: '', mark: 'edit 1' }]
+  fires(
+    'loss',
+    'an edit is gone, though only an order before it had --delete',
+    { orders: [{ ...v1, isDeleting: true }, v2], edits, keptMarks: [] },
+    { keptMarks: ['edit 1'] },
+    { orders: [v1, { ...v2, isDeleting: true }] },
+  )
+  const stranger = { ...v2, mistake: 'other-source', receipts: { m: { at: v2.to! } } } as const
+  const refused = failing(stranger, 'other-source')
+  const partial = { ...stranger, result: refused.result!, receipts: { ...stranger.receipts, s1: refused.receipts['m']! } }
+  fires('loss', "a member lets another source remove the first one's files", { orders: [v1, partial] }, { orders: [v1, refused] })
+  fires('fails', 'the same source is refused as another', { orders: [v1, failing(v2, 'other-source')] }, { orders: [v1, refused] })
+  const release = (isSharing: boolean): Entries => ({ sightings: [seen('receipt', 111, 'v2', isSharing ? { isSharing } : {})] })
+  fires('done', 'a release forgets a shared path', { orders: [{ ...v1, isSharing: true }, v2], ...release(false) }, release(true))
+})
+
 describe('results', () => {
   const { m: _, ...others } = v1.receipts
-  const naming = { ...v1, receipts: others, result: { stopped: ['m'] } }
-  const omitting = { orders: [naming] }
+  const omitting = { ...v1, receipts: others }
   const stop = { faults: [fault('restart', 'm', 90, 120)] }
-  fires('done', 'a stopped member is left out, and not named', { orders: [{ ...naming, result: {} }], ...stop }, omitting)
-  fires('done', 'a stopped member is left out, though all are required', { orders: [{ ...naming, requiresAll: true }], ...stop }, omitting)
+  const owing = { ...omitting, result: { owed: ['m'] } }
+  fires('done', 'a stopped member is left out', { orders: [omitting], ...stop }, { faults: [fault('absent', 'm', 0, 95)] })
+  fires('done', 'a member that is down is left out', { orders: [omitting], faults: [fault('kill', 'm', 90, 120)] })
+  fires('done', 'an order that does not stand owes a member', { orders: [owing], ...stop }, { orders: [{ ...owing, isStanding: true }] })
   fires(
     'done',
-    'a member that is down is left out',
-    { ...omitting, faults: [fault('kill', 'm', 90, 120)] },
-    { faults: [fault('restart', 'm', 90, 120)] },
-    { faults: [fault('absent', 'm', 0, 95)] },
+    'a member is left out long after it has joined',
+    { orders: [omitting], faults: [fault('absent', 'm', 0, 55)] },
+    { faults: [fault('absent', 'm', 0, 55), partition(['m', 's1'], 52, 99)] },
   )
-  fires(
-    'done',
-    'a member is left out long after its restart',
-    { ...omitting, faults: [fault('restart', 'm', 50, 55)] },
-    { faults: [fault('restart', 'm', 50, 55), partition(['m', 's1'], 52, 99)] },
-  )
+  fires('done', 'the sender is left out', { orders: [{ ...omitting, at: 'm' }] }, { orders: [{ ...omitting, at: 'm', omitsSender: true }] })
   fires('done', 'a command exits with 0 after a failure', {
     orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: { error: { code: 'cancelled', message: '' }, exitCode: 0 } }],
   })
   fires('done', 'a delivery is done despite a failed receipt', { orders: [{ ...failing(v1, 'cancelled'), cancelledAt: 0, result: {} }] })
-  fires(
-    'done',
-    'a standing order leaves out a member, and its caller has followed it throughout',
-    { orders: [{ ...v1, receipts: others, isStanding: true }] },
-    { faults: [fault('kill', 's1', 100, 101)] },
-  )
+  fires('done', 'a standing order leaves out a member without naming it, after its caller has lost the agent', {
+    orders: [{ ...omitting, isStanding: true }],
+    faults: [fault('kill', 's1', 100, 101)],
+  })
   fires('fresh', 'an order fails after the storm', { orders: [failing({ ...v1, isAfterwards: true }, 'no-space')] })
   const twins = [done('v1', 100, 101, { result: { origin: 's1' } }), done('v1', 100, 101, { at: 's2', result: { origin: 's2' } })]
   fires(
@@ -374,13 +385,16 @@ describe('bad disks', () => {
   const inventories = [{ member: 'm', temporaryFiles: ['files/.polycast-1'], store: [], openFiles: [], before: usage, after: usage }]
   fires('files', 'a stage stays though the journal is sound', { inventories, ...damage('m', 'catalog', 99) }, damage('m', 'journal', 99))
   const orders = [done('v1', 100, 101, { source: source('v1', ['a', 'b']) }), done('v2', 110, 111, { source: source('v2', ['a']) })]
-  const lostList = damage('m', 'placed/a', 105)
+  const damagedList = damage('m', 'placed/a', 105)
   const dropped = { orders, sightings: [seen('receipt', 111, { a: 'v2', b: 'v1' })] }
-  fires('done', 'a dropped file stays though the list of files is sound', { ...dropped, ...damage('m', 'catalog', 105) }, lostList)
+  const vanished = { damages: [{ at: 105_000, member: 'm', path: 'placed/a', isLoss: true }] }
+  fires('done', 'a dropped file stays though the member can see that its list is damaged', { ...dropped, ...damagedList }, vanished)
   const rivals = [orders[0]!, done('v2', 100, 111, { source: source('v2', ['a']) })]
   const mixed = { orders: rivals, sightings: [seen('end', 120, { a: 'v2', b: 'v1' })] }
-  fires('last', 'a file of a concurrent order stays though the list of files is sound', mixed, lostList)
-  fires('done', 'a lost list excuses no old bytes', { orders, sightings: [seen('receipt', 111, { a: 'v1' })], ...lostList })
+  fires('last', 'a file of a concurrent order stays though the list of files is sound', mixed, vanished)
+  fires('done', 'a lost list excuses no old bytes', { orders, sightings: [seen('receipt', 111, { a: 'v1' })], ...vanished })
+  const staying = { orders: [orders[0]!, failing(orders[1]!, 'old-files-stay')] }
+  fires('fails', 'a member refuses though its list of files is sound', { ...staying, ...damage('m', 'catalog', 105) }, damagedList)
   const damaged = { orders: [failing(v1, 'content-damaged')] }
   const own = damage('m', 'contents/a/data', 100.5)
   fires('fails', 'the damage is that of another member', { ...damaged, ...damage('s1', 'contents/a/data', 100.5) }, own)

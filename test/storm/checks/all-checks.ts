@@ -2,6 +2,7 @@ import type { History } from '../history.ts'
 import { checkDestinations } from './destinations.ts'
 import { checkDownloads } from './downloads.ts'
 import { checkLeftovers } from './leftovers.ts'
+import { checkLosses } from './losses.ts'
 import { checkMessages } from './messages.ts'
 import { checkResults } from './results.ts'
 import { checkStandstill } from './standstill.ts'
@@ -12,6 +13,7 @@ export function violationsOf(history: History): Violation[] {
   const all = [
     ...history.crashes.map((crash) => ({ check: 'crash' as const, ...crash })),
     ...checkDestinations(history),
+    ...checkLosses(history),
     ...checkResults(history),
     ...checkStandstill(history),
     ...checkDownloads(history),

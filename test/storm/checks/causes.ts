@@ -21,6 +21,8 @@ const SKEW_MS = 500
 /** The files that hold a member's contents, and its ledger. */
 export const STORE_FILES: RegExp = /^(contents\/|journal$)/
 export const LEDGER: RegExp = /^catalog$/
+/** The lists of the files that deliveries have written. */
+export const LISTS: RegExp = /^placed\//
 
 const DOWN: readonly Fault['kind'][] = ['kill', 'restart', 'freeze', 'crash', 'absent', 'power-cut']
 
@@ -36,6 +38,11 @@ export function isBadDisk({ kind }: Fault): boolean {
 /** Whether a member's disk has damaged a file with such a path within a span. */
 export function isDamaged({ damages }: History, member: string, paths: RegExp, span: Span): boolean {
   return damages.some((one) => one.member === member && paths.test(one.path) && overlaps({ from: one.at, to: one.at }, span))
+}
+
+/** Whether a list of delivered files has vanished. The next delivery there cannot be told from a first one over the machine's own files. */
+export function hasLostList({ damages }: History, member: string, at: number): boolean {
+  return damages.some((one) => one.member === member && one.isLoss === true && LISTS.test(one.path) && one.at <= at)
 }
 
 /** The faults at any of these parties, and the partitions between any two of them. */

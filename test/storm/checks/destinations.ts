@@ -1,6 +1,6 @@
 /** Checks the files that were seen at the destinations against the orders for them. */
 import { EDITED, type Hashes, type History, type Order, type Outcome, type Sighting, type SourceFacts } from '../history.ts'
-import { coordinatorsOf, effectOf, faultsAmong, isBefore, isDamaged, namesOf, overlaps } from './causes.ts'
+import { coordinatorsOf, effectOf, faultsAmong, hasLostList, isBefore, isDamaged, namesOf, overlaps } from './causes.ts'
 import type { Violation } from './violation.ts'
 
 type Version = SourceFacts['versions'][number]
@@ -26,22 +26,6 @@ export function areSame(a: Hashes, b: Hashes): boolean {
 }
 
 /**
- * Whether a member has exactly the files of a version. A member that has lost its list of delivered files must not remove any, so it may
- * have further files. `checkDestinations` judges those.
- */
-export function hasVersion(history: History, { member, at, files }: Pick<Sighting, 'member' | 'at' | 'files'>, hashes: Hashes): boolean {
-  return hasLostListBy(history, member, at) ? includesAll(files, hashes) : areSame(files, hashes)
-}
-
-function hasLostListBy(history: History, member: string, at: number): boolean {
-  return isDamaged(history, member, /^placed\//, { from: 0, to: at })
-}
-
-function includesAll(files: Hashes, hashes: Hashes): boolean {
-  return Object.entries(hashes).every(([path, hash]) => files[path] === hash)
-}
-
-/**
  * Describes what is wrong with a sighting, if anything. Each file must come from the last order that the member has completed, or from one
  * that is not older. In a release, and at the end of the storm, all files must belong to the same version.
  */
@@ -59,11 +43,11 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
     .filter((order) => order.from <= at && !done.some((other) => isBefore(order, other)))
     .filter((order) => !(occasion === 'end' && writers.every((name) => isCalledOff(history, order, name))))
     .flatMap(({ source }) => source.versions)
-  // A member that has lost its list of delivered files must not remove any. Old files that no due version has may then stay.
-  const hasLostList = !sighting.isRelease && writers.some((name) => hasLostListBy(history, name, at))
+  // Without a list, old files count as the machine's own, and must stay.
+  const isListLost = !sighting.isRelease && writers.some((name) => hasLostList(history, name, at))
   const isOld = ([path, hash]: [string, string]): boolean =>
     due.every(({ hashes }) => !(path in hashes)) && orders.some(({ source }) => source.versions.some(({ hashes }) => hashes[path] === hash))
-  const files = Object.fromEntries(Object.entries(sighting.files).filter((file) => !(hasLostList && isOld(file))))
+  const files = Object.fromEntries(Object.entries(sighting.files).filter((file) => !(isListLost && isOld(file))))
   const edits = history.edits.filter((edit) => edit.place === sighting.place && edit.member === member && edit.at <= at)
   // An order that repeats an id joins that delivery, and gets the receipts that it has already.
   const startOf = ({ id }: Order): number => Math.min(...orders.filter((order) => order.id === id).map(({ from }) => from))
@@ -80,9 +64,11 @@ function complaintAbout(history: History, orders: readonly Order[], sighting: Si
   const wrong = Object.keys(Object.assign({}, files, ...due.map(({ hashes }) => hashes)) as Hashes).find((path) => !isRight(path))
   if (wrong !== undefined) return `${describe(wrong)}; ${due.map(({ name }) => name).join(' or ') || 'nothing'} is due`
 
-  const mustBeOne = (sighting.isRelease || occasion === 'end') && Object.keys(files).length > 0 && edits.length === 0
+  const hasFiles = Object.keys(files).length > 0
+  if (hasFiles && sighting.isSharing !== true && done.some(({ isSharing }) => isSharing)) return 'a release without its shared directory'
+  const mustBeOne = (sighting.isRelease || occasion === 'end') && hasFiles && edits.length === 0
   // Of two concurrent orders, the files that only the first one has may stay in the same way.
-  const isComplete = hasLostList && due.some(({ hashes }) => includesAll(files, hashes))
+  const isComplete = isListLost && due.some(({ hashes }) => Object.entries(hashes).every(([path, hash]) => files[path] === hash))
   return mustBeOne && !isComplete && versionIn(due, files) === undefined
     ? `a mix: ${Object.keys(files).map(describe).join(', ')}`
     : undefined

@@ -13,6 +13,7 @@ import {
   isDamaged,
   isDown,
   LEDGER,
+  LISTS,
   overlaps,
   RECOVERY_MS,
   seedsOf,
@@ -77,10 +78,13 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'release-missing': [overtakenOnSharedDisk],
   'path-changed': [spoiledSource],
   'path-not-found': [spoiledSource],
+  'source-open': [spoiledSource],
   'source-changed': [spoiledSource],
   'source-not-found': [spoiledSource],
   'source-failed': [outage],
   'source-short': [outage],
+  'old-files-stay': [damagedList],
+  'own-files': [noRoomForEdit],
   'delivered-files-missing': [removedByOwner],
   'content-not-found': [noHolder, spoiledForStandby, brokenAfterReturn, failedRenewal, brokenDisk, hungDisk],
   // A get fails with this code instead of content-not-found if its node already has part of the content.
@@ -92,11 +96,12 @@ const RULES: Partial<Record<ErrorCode | typeof NO_ANSWER, readonly Rule[]>> = {
   'shutting-down': [agentDown],
   // The API's token is a file of the data directory.
   'token-refused': [brokenDisk],
-  usage: [brokenDisk, tokenInPowerCut],
+  usage: [brokenDisk, tokenInPowerCut, repeatedAfterChange],
   [NO_ANSWER]: [agentDown],
 }
 
 export function excuseOf(code: string, failed: Failed): string | undefined {
+  if (code === failed.order.mistake) return 'a mistake of the operator'
   return (RULES[code as ErrorCode] ?? []).map((rule) => rule(failed)).find((cause) => cause !== undefined)
 }
 
@@ -192,6 +197,25 @@ function badDisk(kind: Fault['kind'], { history, order, member, span }: Failed):
 /** A store that is damaged during an order excuses its own member. An earlier damage has to heal. */
 function damagedStore({ history, member, span }: Failed): string | undefined {
   return isDamaged(history, member, STORE_FILES, span) ? 'a damaged store' : undefined
+}
+
+/** A member that cannot read its list of delivered files does not know which ones to remove. */
+function damagedList({ history, order, member, span }: Failed): string | undefined {
+  const isDamagedList = isDamaged(history, member, LISTS, { from: 0, to: span.to! })
+  return isDamagedList && order.isDeleting !== true ? 'a damaged list of delivered files' : undefined
+}
+
+/** An edited file cannot be rescued to a disk that is full or broken. */
+function noRoomForEdit(failed: Failed): string | undefined {
+  const { history, order, member, span } = failed
+  const isFull = faultsAmong(history, [member]).some((fault) => fault.kind === 'full-disk' && overlaps(fault, span))
+  const isEdited = history.edits.some((edit) => edit.member === member && edit.place === order.place)
+  return isEdited && (isFull || brokenDisk(failed) !== undefined) ? 'no room to rescue an edit' : undefined
+}
+
+/** A caller that has lost its agent gives the order again. If the source has changed meanwhile, its id is used for another content. */
+function repeatedAfterChange(failed: Failed): string | undefined {
+  return agentDown(failed) && spoiledSource(failed)
 }
 
 /** The reading of a source fails on the origin's own machine, if the store there is damaged before the order has been accepted. */

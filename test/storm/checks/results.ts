@@ -40,33 +40,20 @@ function liesOf(history: History, order: Order): string[] {
   const { error, exitCode } = order.result
   if (exitCode !== undefined && (exitCode === 0) !== (error === undefined))
     return [`the command of ${order.id} exits with ${exitCode} after ${error?.code ?? 'success'}`]
-  if (error !== undefined || mayHaveStood(history, order)) return []
-  const selected = order.kind === 'get' ? [order.at] : namesOf(history).filter((name) => name !== order.at || order.here === true)
+  if (error !== undefined) return []
+  const selected = order.kind === 'get' ? [order.at] : namesOf(history).filter((name) => name !== order.at || order.omitsSender !== true)
   return selected.flatMap((name) => {
     const receipt = order.receipts[name]
-    if (receipt === undefined) return mayBeLeftOut(history, order, name) ? [] : [`${order.id} is done, and has left out ${name}`]
+    if (order.isStanding === true && order.result!.owed?.includes(name) === true) return []
+    if (receipt === undefined) return isUnheardOf(history, order, name) ? [] : [`${order.id} is done, and has left out ${name}`]
     return receipt.error === undefined ? [] : [`${order.id} is done, though ${name} has failed with ${receipt.error.code}`]
   })
 }
 
-/**
- * A caller that has lost its agent may find its standing order in force already. It is then told only of the failures of that moment,
- * without the members that are down or being tried again. The check `catch-up` covers those members.
- */
-function mayHaveStood(history: History, order: Order): boolean {
-  return order.isStanding === true && faultsAmong(history, [order.at]).some((fault) => isDown(fault) && overlaps(fault, order))
-}
-
-/**
- * A member that has not joined is not selected, and word of its arrival takes a moment. A dead member is selected. A stopped one may be
- * left out unless the order requires all, and a send has to name it.
- */
-function mayBeLeftOut(history: History, order: Order, member: string): boolean {
-  const mayBeStopped = order.requiresAll !== true && (order.kind === 'undo' || order.result?.stopped?.includes(member) === true)
+/** A member that has not joined is not selected, and word of its arrival takes a moment. Stopped and dead members are selected. */
+function isUnheardOf(history: History, order: Order, member: string): boolean {
   const faults = faultsBetween(history, [member, ...coordinatorsOf(history, order)])
-  const absences = faults.filter(
-    ({ kind, at, from }) => at === member && ((kind === 'restart' && mayBeStopped) || kind === 'absent') && from <= order.to!,
-  )
+  const absences = faults.filter(({ kind, at }) => at === member && kind === 'absent')
   return absences.some(({ to = Infinity }) => calmMs(to, order.from, faults) < RECOVERY_MS)
 }
 

@@ -3,6 +3,7 @@ export const CHECKS = [
   'done',
   'whole',
   'last',
+  'loss',
   'once',
   'hang',
   'fails',

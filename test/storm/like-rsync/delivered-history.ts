@@ -1,15 +1,27 @@
 /** The test's own account of what deliveries have put at a destination. The manual gives such entries other rules than the machine's. */
+import type { Author } from '../safety/visit.ts'
 import { isAlike, isUntouched, type Entry, type Snapshot } from './snapshots.ts'
 
 export class DeliveredHistory {
   /** The source's entries at the last delivery. */
   sent: Snapshot = new Map()
+  /** The path of that source. */
+  source: string | undefined
   /** The entries as that delivery left them. */
   #placed: Snapshot = new Map()
   /** Those of earlier deliveries that are still there, because they were excluded or changed. */
   #dormant: Snapshot = new Map()
   /** The entries of the last delivery whose mode nobody else has ever set. */
   #following: ReadonlySet<string> = new Set()
+  /** The directories that were there, and not of the last delivery, when a source came to name them. They are the machine's. */
+  #adopted: ReadonlySet<string> = new Set()
+
+  /** The origin of an entry, as a send of `source` sees it. */
+  authorOf(path: string, entry: Entry, source: string): Author {
+    if (!this.mayBeDelivered(path, entry) || (entry.kind === 'directory' && this.#adopted.has(path))) return 'machine'
+    if (!this.isDelivered(path, entry)) return 'polycast'
+    return this.source === source ? 'source' : 'other source'
+  }
 
   /** Whether the last delivery put it there, and the machine has left it alone. A directory may have been made anew unnoticed. */
   isDelivered(path: string, entry: Entry): boolean {
@@ -28,10 +40,14 @@ export class DeliveredHistory {
   }
 
   /** Notes a delivery of `wanted`. */
-  add(wanted: Snapshot, before: Snapshot, after: Snapshot): void {
+  add(source: string, wanted: Snapshot, before: Snapshot, after: Snapshot): void {
+    const isAdopted = ([path, entry]: [string, Entry]): boolean =>
+      entry.kind === 'directory' && after.get(path)?.inode === entry.inode && (this.#adopted.has(path) || !this.isDelivered(path, entry))
+    this.#adopted = new Set([...before].filter(isAdopted).map(([path]) => path))
     this.#following = new Set([...wanted].flatMap(([path, entry]) => (this.followsSource(path, before.get(path), entry) ? path : [])))
     this.#dormant = new Map([...this.#dormant, ...this.#placed].filter(([path]) => after.has(path) && !wanted.has(path)))
     this.#placed = new Map([...after].filter(([path]) => wanted.has(path)))
     this.sent = wanted
+    this.source = source
   }
 }

@@ -8,6 +8,7 @@ export interface Flags {
   readonly delete?: boolean
   readonly replace?: boolean
   readonly times?: boolean
+  readonly allow?: readonly string[]
 }
 
 /** Patterns that mean the same to both tools, each with an expression of its own. A directory's path ends with a slash there. */
@@ -28,9 +29,10 @@ export function randomFlags(random: Random, timesShare: number): Flags {
   const exceptions: RuleFlag[] = patterns.includes('*.log') && random.below(2) === 0 ? [{ flag: 'include', value: EXCEPTION }] : []
   const removal = random.float()
   return {
+    ...(removal > 0.96 && patterns.length > 0 && { allow: ['excluded-removed'] }),
     rules: [...exceptions, ...patterns.map((value): RuleFlag => ({ flag: 'exclude', value }))],
-    delete: removal < 0.35,
-    replace: removal > 0.92,
+    delete: removal < 0.25 || removal > 0.96,
+    replace: removal > 0.85,
     times: random.float() < timesShare,
   }
 }
@@ -41,14 +43,18 @@ export function ruleArguments({ rules }: Flags): string[] {
 }
 
 export function flagsText(flags: Flags): string {
-  return [...ruleArguments(flags), ...(['delete', 'replace', 'times'] as const).flatMap((name) => (flags[name] ? `--${name}` : []))].join(
-    ' ',
-  )
+  const switches = (['delete', 'replace', 'times'] as const).flatMap((name) => (flags[name] ? `--${name}` : []))
+  return [...ruleArguments(flags), ...switches, ...(flags.allow ?? []).map((code) => `--allow ${code}`)].join(' ')
+}
+
+/** Whether the flags ask to remove the excluded entries too. */
+export function discardsExcluded(flags: Flags): boolean {
+  return flags.replace === true && flags.delete === true
 }
 
 /** Whether a member keeps a path because it or a directory above it is excluded. As in rsync, the first rule that matches decides. */
-export function isSpared({ rules, replace }: Flags, path: string, kind: Kind): boolean {
+export function isSpared(flags: Flags, path: string, kind: Kind): boolean {
   const names = path.split('/')
   const ways = names.map((_, depth) => names.slice(0, depth + 1).join('/') + (depth < names.length - 1 || kind === 'directory' ? '/' : ''))
-  return replace !== true && ways.some((way) => rules.find(({ value }) => PATTERNS[value]!.test(way))?.flag === 'exclude')
+  return !discardsExcluded(flags) && ways.some((way) => flags.rules.find(({ value }) => PATTERNS[value]!.test(way))?.flag === 'exclude')
 }

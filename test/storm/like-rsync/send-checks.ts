@@ -2,32 +2,26 @@
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { DeliveredHistory } from './delivered-history.ts'
 import { isSpared, type Flags } from './random-flags.ts'
-import { firstDifference, isAlike, isAtOrBelow, isUntouched, type Entry, type Snapshot } from './snapshots.ts'
+import { firstDifference, isAlike, isUntouched, type Snapshot } from './snapshots.ts'
 
-/** The kinds of fault. */
-export const FAULTS = [
-  'the dry run changes the member',
-  'the dry run and the send end differently',
-  'the dry run foretells other changes',
-  'the receipt counts other removals',
-  'a send is refused without a cause',
-  'a refused send changes the member',
-  'a send writes outside its destination',
-  'an entry differs from the source',
-  'an entry has another time',
-  'an unchanged file is rewritten',
-  'a mode does not follow the source',
-  'a file stays readable',
-  'the execute bit does not follow the source',
-  'an entry gains bits that nobody gave',
-  'an entry of the machine is lost',
-  'an entry of the machine is changed',
-  'an entry is left over',
-  'an entry of an earlier delivery stays',
-] as const
+type FaultKind =
+  | 'the dry run changes the member'
+  | 'the dry run foretells other changes'
+  | 'the receipt counts other removals'
+  | 'a send writes outside its destination'
+  | 'an entry differs from the source'
+  | 'an entry has another time'
+  | 'an unchanged file is rewritten'
+  | 'a mode does not follow the source'
+  | 'a file stays readable'
+  | 'the execute bit does not follow the source'
+  | 'an entry gains bits that nobody gave'
+  | 'an entry goes that nobody has asked to remove'
+  | 'an entry of the machine is changed'
+  | 'an entry is left over'
 
 export interface Fault {
-  readonly kind: (typeof FAULTS)[number]
+  readonly kind: FaultKind
   /** The path, or another detail. */
   readonly about: string
 }
@@ -39,8 +33,9 @@ export interface Observed {
   /** The source without its excluded entries. */
   readonly wanted: Snapshot
   readonly before: Snapshot
-  readonly dryRun: { readonly receipt: Receipt; readonly after: Snapshot } | undefined
-  readonly receipt: Receipt
+  readonly dryRun: { readonly receipt: Receipt | undefined; readonly after: Snapshot } | undefined
+  /** Missing if the whole order was refused. */
+  readonly receipt: Receipt | undefined
   readonly after: Snapshot
   /** A copy of `before`, after rsync. */
   readonly byRsync: Snapshot
@@ -55,35 +50,15 @@ export function faultsOf(seen: Observed): Fault[] {
   }
   add('a send writes outside its destination', firstDifference(neighbour.before, neighbour.after, isUntouched))
   add('the dry run changes the member', dryRun && firstDifference(before, dryRun.after, isUntouched))
-  if (dryRun !== undefined && dryRun.receipt.error?.code !== receipt.error?.code)
-    add('the dry run and the send end differently', `${dryRun.receipt.error?.message} / ${receipt.error?.message}`)
-  if (receipt.status !== 'done') {
-    add(
-      'a refused send changes the member',
-      firstDifference(before, after, (a, b) => isAlike(a, b) && a?.mode === b?.mode),
-    )
-    if (obstaclesOf(seen).length === 0) add('a send is refused without a cause', receipt.error?.message ?? receipt.status)
-    return faults
-  }
+  if (receipt?.status !== 'done') return faults
   for (const path of new Set([...seen.wanted.keys(), ...before.keys(), ...after.keys(), ...byRsync.keys()]))
     add(seen.wanted.has(path) ? faultOfSent(seen, path) : faultOfOther(seen, path), JSON.stringify(path))
   const { removed, written } = changesOf(seen)
   if (receipt.files?.removed !== removed) add('the receipt counts other removals', `${receipt.files?.removed} instead of ${removed}`)
-  const preview = dryRun?.receipt.preview
+  const preview = dryRun?.receipt?.preview
   if (preview !== undefined && (preview.removed.count !== removed || preview.written.count + preview.replaced.count !== written))
     add('the dry run foretells other changes', `${JSON.stringify(preview)}, but ${written} were written and ${removed} removed`)
   return faults
-}
-
-/** The paths at which the manual refuses a change of type, because something of the machine would be lost. */
-export function obstaclesOf({ flags, history, wanted, before }: Observed): string[] {
-  const removesAll = flags.delete === true || flags.replace === true
-  const stays = ([path, entry]: [string, Entry]): boolean =>
-    isSpared(flags, path, entry.kind) || !(removesAll || history.isDelivered(path, entry))
-  return [...wanted]
-    .filter(([path, { kind }]) => before.has(path) && (before.get(path)?.kind === 'directory') !== (kind === 'directory'))
-    .filter(([path]) => [...before].some((other) => isAtOrBelow(other[0], path) && stays(other)))
-    .map(([path]) => path)
 }
 
 function faultOfSent({ flags, history, wanted, before, after }: Observed, path: string): Fault['kind'] | undefined {
@@ -105,16 +80,13 @@ function faultOfSent({ flags, history, wanted, before, after }: Observed, path: 
 function faultOfOther({ flags, history, before, after, byRsync }: Observed, path: string): Fault['kind'] | undefined {
   const [old, got, rsyncs] = [before.get(path), after.get(path), byRsync.get(path)]
   if (old === undefined) return got === undefined ? undefined : 'an entry is left over'
-  const isExcluded = isSpared(flags, path, old.kind)
   if (got === undefined) {
-    // rsync also removes the machine's files in a directory that gives way to a file.
-    const isOrdered = rsyncs === undefined && (flags.delete === true || flags.replace === true || old.kind === 'directory')
-    return !isExcluded && (isOrdered || history.mayBeDelivered(path, old)) ? undefined : 'an entry of the machine is lost'
+    // rsync also removes the machine's files that are in the way of another kind. The check `loss` sees that they are rescued.
+    const mayGo = !isSpared(flags, path, old.kind) && (rsyncs === undefined || history.mayBeDelivered(path, old))
+    return mayGo ? undefined : 'an entry goes that nobody has asked to remove'
   }
   if (rsyncs === undefined) return 'an entry is left over'
-  if (!isAlike(got, old) || got.mode !== old.mode) return 'an entry of the machine is changed'
-  const isStale = !isExcluded && got.kind !== 'directory' && history.isDelivered(path, old)
-  return isStale ? 'an entry of an earlier delivery stays' : undefined
+  return isAlike(got, old) && got.mode === old.mode ? undefined : 'an entry of the machine is changed'
 }
 
 /** Counts the files and links. */
@@ -123,6 +95,8 @@ function changesOf({ flags, before, after }: Observed): { removed: number; writt
   const [old, now] = [filesOf(before), filesOf(after)]
   return {
     removed: [...old.keys()].filter((path) => !now.has(path)).length,
-    written: [...now].filter(([path, entry]) => flags.replace === true || !isAlike(entry, old.get(path))).length,
+    written: [...now].filter(
+      ([path, entry]) => !isAlike(entry, old.get(path)) || (flags.replace === true && entry.inode !== old.get(path)!.inode),
+    ).length,
   }
 }

@@ -2,6 +2,9 @@
 import * as fs from 'node:fs'
 import { sha256 } from '../../testing/cluster.ts'
 
+/** As in Linux. */
+const MAX_HOPS = 40
+
 export type Kind = 'file' | 'directory' | 'link'
 
 export interface Entry {
@@ -66,7 +69,28 @@ export function firstDifference(
   return [...one.keys(), ...other.keys()].find((path) => !isEqual(one.get(path), other.get(path)))
 }
 
+/** Whether a path leads out of a snapshot, through any links. */
+export function leadsOut(snapshot: Snapshot, path: string): boolean {
+  const [names, reached] = [path.split('/'), [] as string[]]
+  for (let hops = 0, name = names.shift(); name !== undefined && hops < MAX_HOPS; name = names.shift()) {
+    if (name === '' || (name === '..' && reached.pop() === undefined)) return true
+    if (name === '..' || name === '.') continue
+    const entry = snapshot.get([...reached, name].join('/'))
+    if (entry?.kind === 'link') names.unshift(...entry.data.split('/'))
+    else reached.push(name)
+    hops += Number(entry?.kind === 'link')
+  }
+  return false
+}
+
 /** Whether a path is `directory` or below it. */
 export function isAtOrBelow(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`)
+}
+
+/** The entries below a directory of a snapshot, by their paths from there. */
+export function partOf(snapshot: Snapshot, directory: string): Snapshot {
+  return new Map(
+    [...snapshot].flatMap(([path, entry]) => (path.startsWith(`${directory}/`) ? [[path.slice(directory.length + 1), entry]] : [])),
+  )
 }

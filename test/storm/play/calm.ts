@@ -7,6 +7,7 @@ import { Scene, SOURCE_KINDS } from '../scenes/scene.ts'
 import { PLAIN, send } from '../scenes/send.ts'
 import { createUploadToken } from '../scenes/uploads.ts'
 import { inventoryOf, usageOf } from '../world/inventory.ts'
+import { marksOn } from '../world/place.ts'
 import type { World } from '../world/world.ts'
 import { recordLateReceipts } from './orders.ts'
 
@@ -57,6 +58,7 @@ export async function takeStock(world: World, before: Usage): Promise<void> {
   recorder.history.inventories.push(...(await Promise.all(settled)))
   for (const order of recorder.history.orders) await recordLateReceipts(world, order)
   for (const place of places) for (const member of fleet.members) place.look(member, 'end')
+  recorder.history.keptMarks = fleet.members.flatMap(marksOn)
 }
 
 /** Sends until some bytes come by multicast. The first member prefers it, but has to measure its reach first. */

@@ -6,10 +6,10 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import type { Random } from '#src/core/lib/random.js'
 import { EVERYBODY } from '../history.ts'
+import { STAGE } from '../world/place.ts'
 import type { World } from '../world/world.ts'
 import { chance } from './chance.ts'
 
-const STAGE = /^\.polycast-[0-9a-f]{8}$/
 /** The stage of a single file does not show its destination, so such stages are struck only this often on a member. */
 const UNKNOWN_PAUSE_MS = 30_000
 

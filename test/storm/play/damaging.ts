@@ -34,7 +34,7 @@ export function damage({ recorder }: World, member: Member, name: string, how: H
   unlessGone(() => {
     if (name.startsWith('trust/')) member.backups.set(file, readFileSync(file))
     harm(file, how, random)
-    recorder.history.damages.push({ at: recorder.now(), member: member.name, path: name })
+    recorder.history.damages.push({ at: recorder.now(), member: member.name, path: name, isLoss: how === 'loss' })
     recorder.note(EVERYBODY, `${how} of ${name} on ${member.name}`)
   })
 }

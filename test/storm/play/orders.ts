@@ -89,8 +89,7 @@ function recordResult(world: World, { place }: OrderPlan, order: Order, { error,
   if (order.kind === 'get') recordReceipt(world, place, order, order.at, { at: recorder.now(), error: failureOf(error) })
   // A delivery without a standby names no origin.
   const origin = delivery && (delivery.origin ?? order.at)
-  const stopped = delivery?.warnings?.flatMap((warning) => /are stopped: (.*)\.$/.exec(warning)?.[1]?.split(', ') ?? [])
-  order.result = { error: failureOf(error), origin, contentId: delivery?.contentId, exitCode, stopped }
+  order.result = { error: failureOf(error), origin, contentId: delivery?.contentId, exitCode, owed: delivery?.owed }
   const done = Object.keys(order.receipts).filter((name) => order.receipts[name]!.error === undefined)
   const how = error === undefined ? 'is done' : `ends with ${error.code}`
   recorder.note(place.name, `${order.id} ${how} after ${recorder.now() - order.from} ms; done on ${done.toSorted().join(' ') || 'none'}`)

@@ -41,6 +41,12 @@ async function spoilDestinations(scene: Scene, victim: Member): Promise<() => Pr
   fs.truncateSync(torn.pathOn(victim), 100)
   torn.look(victim, 'meanwhile')
 
+  // loss: an edited file vanishes.
+  const edited = scene.newPlace()
+  await sendPlain(scene, edited)
+  edited.meddle(victim, '', 'edits')
+  fs.rmSync(edited.pathOn(victim))
+
   // last: the older of two versions comes back.
   const [stale, older] = [scene.newPlace(), scene.newSource('file')]
   await sendPlain(scene, stale, older)

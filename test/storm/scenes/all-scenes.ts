@@ -2,6 +2,7 @@ import { large, race, releaseAndUndo, series, shared, twins, unlucky } from './d
 import { cached, pulls } from './downloads.ts'
 import { gets } from './gets.ts'
 import { standing, watch } from './lasting-orders.ts'
+import { sourceDown, stranger, unfinished, usedId } from './mistaken-orders.ts'
 import type { Scene } from './scene.ts'
 import { MISHAPS } from './send.ts'
 import { uploads } from './uploads.ts'
@@ -18,6 +19,10 @@ export const SCENES: Readonly<Record<string, (scene: Scene) => Promise<void>>> =
   'nfs-undo': (scene) => releaseAndUndo(scene, true),
   large,
   ...Object.fromEntries(MISHAPS.map((mishap) => [mishap, (scene: Scene) => unlucky(scene, mishap)])),
+  stranger,
+  'used-id': usedId,
+  'source-down': sourceDown,
+  unfinished,
   get: gets,
   away: (scene) => standing(scene, 'away'),
   newcomer: (scene) => standing(scene, 'new'),

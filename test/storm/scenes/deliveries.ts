@@ -6,6 +6,7 @@ import { between, chance } from '../play/chance.ts'
 import { byApi } from '../play/giving.ts'
 import { runOrder, TIMEOUT_MS } from '../play/orders.ts'
 import { HOOK } from '../world/fleet.ts'
+import { SHARED_PATH } from '../world/place.ts'
 import { versionOf } from '../world/versions.ts'
 import { SOURCE_KINDS, type Scene } from './scene.ts'
 import { PLAIN, send, type Mishap } from './send.ts'
@@ -63,17 +64,18 @@ export async function twins(scene: Scene, idAt: (id: string, index: number) => s
   await scene.staggered(2, (one, index) => send(one, place, source, { ...wishes, at: seeds[index]!, fields: { id: idAt(id, index) } }))
 }
 
-/** Sends a good release, then a second one that may or may not succeed, and undoes the second at a random seed. */
+/** Sends a good release, then a second one that forgets `--shared` and may fail, and undoes the second at a random seed. */
 export async function releaseAndUndo(scene: Scene, isShared: boolean = false): Promise<void> {
   const [place, source] = [scene.newPlace(true, isShared), scene.newSource('tree')]
-  const good = await send(scene, place, source, { ...PLAIN, timeoutMs: TIMEOUT_MS, fields: releaseFields(scene.random) })
+  const fields = { ...releaseFields(scene.random), shared: [`${SHARED_PATH}/`] }
+  const good = await send(scene, place, source, { ...PLAIN, timeoutMs: TIMEOUT_MS, fields })
   if (good.result === undefined || good.result.error !== undefined || scene.isOver) return
   const next = scene.newSource('tree', scene.newVersion('tree', source.version))
-  const undone = await send(scene, place, next, { here: true, fields: releaseFields(scene.random) })
+  const undone = await send(scene, place, next, { omitsSender: false, fields: releaseFields(scene.random) })
   if (undone.acceptedAt === undefined) return
   const at = scene.anySeed()
   await runOrder(scene.world, {
-    facts: { id: `the undo of ${undone.id}`, kind: 'undo', source: { ...good.source, deliveredBy: good.id }, here: true },
+    facts: { id: `the undo of ${undone.id}`, kind: 'undo', source: { ...good.source, deliveredBy: good.id } },
     place,
     at,
     description: `back to ${good.id}`,

@@ -15,7 +15,7 @@ export async function gets(scene: Scene): Promise<void> {
       ? byCommand((hear) => at.command(['get', location, '-o', place.pathOn(at)], hear))
       : byApi(at, '/v1/gets', { id, source: location, output: place.pathOn(at), overwrite: true })
     const description = `get ${facts.versions[0]!.name} as ${location} by ${isCommand ? 'a command' : 'the API'}`
-    return runOrder(world, { facts: { id, kind: 'get', source: facts }, place, at, description, giving })
+    return runOrder(world, { facts: { id, kind: 'get', isDeleting: true, source: facts }, place, at, description, giving })
   })
 }
 

@@ -1,6 +1,7 @@
 /** Scenes of orders that stay in force: standing orders, and `send --watch`. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { hasVersion } from '../checks/destinations.ts'
+import { isDamaged, LISTS } from '../checks/causes.ts'
+import { areSame } from '../checks/destinations.ts'
 import type { Order } from '../history.ts'
 import { between, chance } from '../play/chance.ts'
 import { isFaulty, takeDown } from '../play/faults.ts'
@@ -9,22 +10,28 @@ import { cancel } from '../play/orders.ts'
 import type { Member } from '../world/member.ts'
 import type { Place } from '../world/place.ts'
 import type { Source } from '../world/source.ts'
-import type { Scene } from './scene.ts'
+import { SOURCE_KINDS, type Scene } from './scene.ts'
 import { PLAIN, send } from './send.ts'
 
 /** The exit code after Ctrl-C. */
 const INTERRUPTED = 130
 
-/** A standing order, perhaps replaced by a second, is given while a member is away or before it has ever joined. */
+/**
+ * A standing order, perhaps replaced by a second, is given while a member is away or before it has ever joined. The second may
+ * inherit its standing.
+ */
 export async function standing(scene: Scene, latecomer: 'away' | 'new'): Promise<void> {
   const { world, random } = scene
   const { fleet, recorder } = world
-  const [place, kind, count] = [scene.newPlace(), random.pick(['file', 'tree', 'url'] as const), between(random, 1, 2)]
+  const place = scene.newPlace(chance(random, 0.4))
+  const [kind, count, isForgetful] = [place.isRelease ? 'tree' : random.pick(SOURCE_KINDS), random.pick([1, 2, 2]), chance(random, 0.7)]
   const away = latecomer === 'new' ? undefined : random.shuffle([...fleet.members]).find(({ name }) => !isFaulty(world, name))
   const orders: Order[] = []
   const give = async (): Promise<void> => {
     const at = random.pick(fleet.seeds.filter((seed) => seed !== away))
-    orders.push(await send(scene, place, scene.newSource(kind), { ...PLAIN, at, timeoutMs: 0, fields: { standing: true } }))
+    const inheritsStanding = isForgetful && orders.some(({ result }) => result !== undefined && result.error === undefined)
+    const fields = { ...(place.isRelease && { release: true }), ...(!inheritsStanding && { standing: true }) }
+    orders.push(await send(scene, place, scene.newSource(kind), { ...PLAIN, at, timeoutMs: 0, fields, inheritsStanding }))
   }
   const giveAll = async (): Promise<void> => {
     while (orders.length < count) await give()
@@ -67,7 +74,7 @@ interface Watching {
 }
 
 async function startWatching({ world: { recorder } }: Scene, place: Place, at: Member, source: Source): Promise<Watching> {
-  const words = ['send', source.location, '--watch', '--pause', '300ms', '--to', 'all', '--here', '--dest', place.name]
+  const words = ['send', source.location, '--watch', '--pause', '300ms', '--to', 'all', '--dest', place.name]
   let [hasStarted, isStopping] = [false, false]
   const progress: number[] = []
   const mostBytes = new Map<string, number>()
@@ -122,7 +129,10 @@ function recordChange({ world: { recorder } }: Scene, place: Place, at: Member, 
   return order
 }
 
-/** Waits until each member has the order's version, and gives it a receipt then. A member whose owner has meddled may keep other files. */
+/**
+ * Waits until each member has the order's version, and gives it a receipt then. A member whose owner has meddled may keep other files, and
+ * one whose list of delivered files is damaged may refuse. Neither gets a receipt.
+ */
 export async function catchUp(
   { world: { recorder, fleet } }: Scene,
   place: Place,
@@ -132,12 +142,12 @@ export async function catchUp(
   const { name, hashes } = order.source.versions[0]!
   const waits = fleet.members.map(async (member) => {
     const isMeddled = (): boolean => recorder.history.edits.some((edit) => edit.place === place.name && edit.member === member.name)
-    const hasIt = (): boolean =>
-      hasVersion(recorder.history, { member: member.name, at: recorder.now(), files: place.look(member, 'meanwhile') }, hashes)
+    const mayRefuse = (): boolean => order.source.kind === 'tree' && isDamaged(recorder.history, member.name, LISTS, { from: 0 })
+    const hasIt = (): boolean => areSame(place.look(member, 'meanwhile'), hashes)
     const parties = [member.name, ...fleet.seeds.map((seed) => seed.name)]
     await recorder.until(
       { check: 'catch-up', subject: place.name, what: `${member.name} gets ${name}`, parties, progress },
-      () => hasIt() || isMeddled(),
+      () => hasIt() || isMeddled() || mayRefuse(),
     )
     if (hasIt()) order.receipts[member.name] ??= { at: recorder.now(), isOnlySeen: true }
   })

@@ -15,10 +15,16 @@ export async function rottenUrl(scene: Scene): Promise<void> {
     damageCopies(world, source.version.files['']!, random)
   }
   await spoil()
-  await send(scene, scene.newPlace(), source, { ...PLAIN, at, here: false })
+  await send(scene, scene.newPlace(), source, { ...PLAIN, at, omitsSender: true })
   await spoil()
   const giving = byApi(at, '/v1/gets', { id, source: source.location, output: place.pathOn(at), overwrite: true })
-  await runOrder(world, { facts: { id, kind: 'get', source: source.facts }, place, at, description: `get ${source.name}`, giving })
+  await runOrder(world, {
+    facts: { id, kind: 'get', isDeleting: true, source: source.facts },
+    place,
+    at,
+    description: `get ${source.name}`,
+    giving,
+  })
 }
 
 /** Members pull an image, or download a file through their caches, a second time. */

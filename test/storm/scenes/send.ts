@@ -19,7 +19,11 @@ export const MISHAPS: readonly Mishap[] = [...SPOILINGS, 'cancelled', 'hurried']
 export interface Wishes {
   readonly id?: string
   readonly at?: Member
-  readonly here?: boolean
+  /** By default some orders have `--no-here`. */
+  readonly omitsSender?: boolean
+  readonly mistake?: Order['mistake']
+  /** It lacks `standing`, and follows an order that has it. */
+  readonly inheritsStanding?: boolean
   readonly mishap?: Mishap | 'none'
   readonly rateBytesPerSec?: number
   /** 0 means no timeout. */
@@ -30,11 +34,11 @@ export interface Wishes {
 }
 
 /** A send that goes to all members at full speed, and has no mishap. */
-export const PLAIN: Wishes = { here: true, mishap: 'none', rateBytesPerSec: 0 }
+export const PLAIN: Wishes = { omitsSender: false, mishap: 'none', rateBytesPerSec: 0 }
 
 export async function send(scene: Scene, place: Place, source: Source, wishes: Wishes = {}): Promise<Order> {
   const { world, random } = scene
-  const { id = scene.newName('o'), at = scene.anySeed(), here = chance(random, 0.7), fields, isAfterwards = false } = wishes
+  const { id = scene.newName('o'), at = scene.anySeed(), omitsSender = chance(random, 0.3), fields, mistake, isAfterwards = false } = wishes
   const { mishap = chance(random, 0.3) ? random.pick(MISHAPS) : 'none' } = wishes
   const isHurried = mishap === 'hurried'
   const { rateBytesPerSec = isHurried ? MIB : random.pick([0, 0, MIB, 2 * MIB]) } = wishes
@@ -42,21 +46,15 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   const way =
     fields === undefined ? random.pick(['api', 'api', 'api', 'api', 'command', source.kind === 'url' ? 'api' : 'detached']) : 'api'
   const [mishapMs, canceller] = [random.pick([0, 50, 300, 1000]), scene.anySeed()]
+  const isStanding = fields?.standing === true || wishes.inheritsStanding === true
   // `--require-all` is left off in two cases: orders that share an id must be identical, and a standing order is meant to go on without
   // stopped members.
-  const requireAll = wishes.id === undefined && fields?.standing !== true && chance(random, 0.4)
+  const requireAll = wishes.id === undefined && !isStanding && chance(random, 0.2)
 
-  const release = await source.holdStill()
   const body = {
-    id,
-    source: source.location,
-    selector: 'all',
-    dest: place.sharedPath ?? place.name,
-    here,
-    timeoutMs,
-    rateBytesPerSec,
-    requireAll,
-    staleIfError: false,
+    ...{ id, source: source.location, selector: 'all', dest: place.sharedPath ?? place.name, timeoutMs, rateBytesPerSec },
+    ...(omitsSender && { here: false }),
+    ...(requireAll && { requireAll }),
   }
   const giving =
     way === 'command'
@@ -71,39 +69,35 @@ export async function send(scene: Scene, place: Place, source: Source, wishes: W
   }
   let befallen = Promise.resolve()
   const traits = {
-    here,
+    omitsSender,
+    mistake,
+    isStanding,
+    isDeleting: fields?.placing?.delete === true,
+    isSharing: fields?.shared !== undefined,
     isHurried,
     isAfterwards,
     isCopied: way === 'detached',
     isRolling: fields?.batch !== undefined,
-    isStanding: fields?.standing === true,
     hasTimeout: timeoutMs > 0,
-    requiresAll: requireAll || fields?.requireInventory === true,
   }
-  const how = JSON.stringify({ bytes: source.facts.bytes, way, here, rateBytesPerSec, timeoutMs, requireAll, ...fields })
+  const how = JSON.stringify({ bytes: source.facts.bytes, way, omitsSender, rateBytesPerSec, timeoutMs, requireAll, ...fields })
   const order = await runOrder(world, {
     facts: { id, kind: 'send', source: source.facts, ...traits },
     place,
     at,
     description: `send the ${source.kind} ${source.name} with ${source.version.name} ${how}`,
     giving,
-    onAccepted: (accepted) => {
-      release()
-      befallen = befall(accepted)
-    },
+    onAccepted: (accepted) => void (befallen = befall(accepted)),
   })
-  release()
   await befallen
   return order
 }
 
-function wordsOf(
-  order: Required<Pick<SendOrder, 'id' | 'source' | 'dest' | 'here' | 'timeoutMs' | 'rateBytesPerSec' | 'requireAll'>>,
-): string[] {
+function wordsOf(order: SendOrder & Required<Pick<SendOrder, 'id' | 'dest' | 'timeoutMs' | 'rateBytesPerSec'>>): string[] {
   return [
-    ...['send', order.source, '--id', order.id, '--to', 'all', '--dest', order.dest, '--no-stale-if-error'],
-    ...(order.here ? ['--here'] : []),
-    ...(order.requireAll ? ['--require-all'] : []),
+    ...['send', order.source, '--id', order.id, '--to', 'all', '--dest', order.dest],
+    ...(order.here === false ? ['--no-here'] : []),
+    ...(order.requireAll === true ? ['--require-all'] : []),
     ...(order.timeoutMs > 0 ? ['--timeout', `${order.timeoutMs}ms`] : []),
     ...(order.rateBytesPerSec > 0 ? ['--rate', `${order.rateBytesPerSec / MIB}MiB/s`] : []),
   ]

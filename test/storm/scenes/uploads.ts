@@ -24,7 +24,7 @@ export async function uploads(scene: Scene): Promise<void> {
     const [id, at] = [scene.newName('u'), scene.anySeed()]
     const words = ['send', source.location, '--upload', '--id', id, '--to', 'all', '--dest', place.name, '--timeout', `${TIMEOUT_MS}ms`]
     const giving = byCommand((hear) => startCommand([], [...words, '--api', at.api, '--token-file', tokenFileOf(world)], hear))
-    const facts = { id, kind: 'upload', source: source.facts, here: true, hasTimeout: true } as const
+    const facts = { id, kind: 'upload', source: source.facts, hasTimeout: true } as const
     const order = runOrder(world, { facts, place, at, description: `upload the ${source.kind} ${source.version.name}`, giving })
     const isKilled = chance(random, 0.25)
     await sleep(between(random, 300, 2000))

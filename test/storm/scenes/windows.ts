@@ -8,7 +8,7 @@ import { PLAIN, send } from './send.ts'
 const HOUR_MS = 3_600_000
 
 /**
- * An order waits for a window that stays closed, and a newer one is sent in an open window to the whole inventory. The history does not
+ * An order waits for a window that stays closed, and a newer one is sent in an open window. The history does not
  * have the first order, so its bytes at a destination break the promises `whole` and `last`.
  */
 export async function windows(scene: Scene): Promise<void> {
@@ -19,14 +19,13 @@ export async function windows(scene: Scene): Promise<void> {
     id,
     source: source.location,
     selector: 'all',
-    here: true,
     dest: place.name,
     window: windowIn(6),
     standing: chance(random, 0.5),
   }
   const answer = await at.call<Partial<DeliveryInfo>>('POST', '/v1/deliveries?reply=start', { body })
   recorder.note(place.name, `${id} at ${at.name} waits for a closed window: ${answer?.state ?? answer?.error?.code ?? 'no answer'}`)
-  await send(scene, place, scene.newSource('file'), { ...PLAIN, at, fields: { window: windowIn(-1), requireInventory: true } })
+  await send(scene, place, scene.newSource('file'), { ...PLAIN, at, fields: { window: windowIn(-1), standing: false } })
 
   const wait = { check: 'hang', subject: place.name, parties: fleet.names } as const
   await recorder.until({ ...wait, what: `${id} is cancelled` }, async () => {

@@ -1,6 +1,6 @@
 /** The checks that need only the disks and the flags of a round: what has changed, with which rights, and whether it is one build. */
 import { basename } from 'node:path'
-import { isAlike, isAtOrBelow, isUntouched, type Entry, type Snapshot } from '../like-rsync/snapshots.ts'
+import { isAlike, isAtOrBelow, isUntouched, partOf, type Entry, type Snapshot } from '../like-rsync/snapshots.ts'
 import { OWN_FOLDER } from './ssh-world.ts'
 import { UIDS, type Build, type Command, type Host, type Round, type Story } from './story.ts'
 
@@ -13,25 +13,27 @@ export interface Turn {
   readonly host: Host
 }
 
-const HIDDEN = /(?:^|\/)\.polycast-/
+export const HIDDEN: RegExp = /(?:^|\/)\.polycast-/
 /** The files of a destination of releases that are meant to stay. */
 const HISTORY = /\/\.polycast-(?:orders|releases)[^/]*\.json$/
+/** The folders that take rescued files, and those that Polycast makes on the way to them. */
+const RESCUE_FOLDER = /^(?:(?:home\/)?\w+\/\.local(?:\/state(?:\/polycast(?:\/rescued)?)?)?|var\/tmp\/polycast-rescued-\d+)$/
+const RESCUED = /^(?:.*\/polycast\/rescued|var\/tmp\/polycast-rescued-\d+)(?=\/)/
 const WRITABLE_BY_OTHERS = 0o022
 
 export function* checkOutside({ story, round, host }: Turn): Iterable<string> {
   const { site, shape } = story
   const writers = round.commands.filter(({ kind, isDryRun }) => kind !== 'releases' && isDryRun !== true)
-  const names = [...story.builds[0]!.tree.keys()].map((name) => `${site}/${name}`)
+  const names = writers.flatMap(({ build }) => [...(build?.tree.keys() ?? [])]).map((name) => `${site}/${name}`)
   const destinations = writers.length === 0 ? [] : shape === 'directory' || shape === 'release' || isRaced(round, host) ? [site] : names
-  const isDeleting = isRaced(round, host) || (shape === 'directory' && writers.some((one) => one.isDeleting))
   for (const path of changedPaths(round, host)) {
     const now = round.after[host].get(path)
     if (isPolycasts(path, round.before[host].get(path), now)) continue
+    if (isRescuing(round.after[host], path, writers)) continue
     // The checks of rights and of leftovers judge these.
     if (writers.length > 0 && (path === site || (HIDDEN.test(path) && isAtOrBelow(path, site.replace(/\/site$/, ''))))) continue
     if (isRaced(round, host) && path.startsWith(`${site}.aside`)) continue
-    const isHostsOwn = path.endsWith('/mine') && !isDeleting
-    if (isHostsOwn || !destinations.some((one) => isAtOrBelow(path, one)))
+    if (!destinations.some((one) => isAtOrBelow(path, one)))
       yield `/${path} was ${describe(round.before[host].get(path))}, and is ${describe(now)}`
   }
 }
@@ -45,6 +47,8 @@ export function* checkRights({ story, round, earlier, host }: Turn): Iterable<st
   for (const path of changedPaths(round, host)) {
     const [old, now] = [round.before[host].get(path), round.after[host].get(path)]
     if (now === undefined || now.kind === 'link' || !isAtOrBelow(path, site) || HIDDEN.test(path)) continue
+    // A rescued file has only been moved.
+    if (now.kind === 'file' && isAtOrBelow(path, `${site}/rescued`)) continue
     const isKept = path === site && (shape === 'file' || shape === 'several')
     const inBuild = path.slice(site.length + 1).replace(/^releases\/[^/]+\//, '')
     const granted = isKept ? [] : commands.map((command) => grantedBits(command, inBuild, now))
@@ -64,12 +68,25 @@ export function* checkBuild(turn: Turn): Iterable<string> {
   if (isRaced(round, host) || (!hasSucceeded && (isSameTree(turn) || isCutShort([...earlier, round], host)))) return
   // The writer that was killed may have come second.
   if (round.causes[host] === 'killed' && !hasWritten(round.commands.at(-1)!, host)) return
-  const build = story.builds.find((one) => holds(tree, one))
+  const build = story.builds.find((one) => one.tree.size > 0 && holds(tree, one))
   if (build === undefined) return yield `it has no whole build: ${mixOf(story, tree)}`
-  const strays = [...tree].filter(
-    ([path, entry]) => !build.tree.has(path) && story.builds.some((one) => isAlike(one.tree.get(path), entry)),
-  )
-  for (const [path] of strays) if (!isOfAnotherList(turn, build, path)) yield `it has ${build.name}, and also ${path}`
+  const isFilled = (directory: string): boolean => [...tree.keys()].some((path) => path.startsWith(`${directory}/`))
+  // Of several sources, each replaces only the entry of its own name.
+  const isCovered = (path: string): boolean => story.shape !== 'several' || build.tree.has(path.split('/')[0]!)
+  for (const [path, entry] of tree) {
+    if (build.tree.has(path) || !isCovered(path) || isFilled(path) || (entry.kind === 'directory' && isUnlisted(turn, path))) continue
+    if (story.builds.some((one) => isAlike(one.tree.get(path), entry))) yield `it has ${build.name}, and also ${path}`
+  }
+}
+
+/** Whether the machine or another user has made a directory. It then stays when a source drops it, also if it is empty. */
+function isUnlisted({ story, round, earlier, host }: Turn, name: string): boolean {
+  const [rounds, path] = [[...earlier, round], `${story.site}/${name}`]
+  return rounds.some(({ before, after, commands }, index) => {
+    const isOfMachine = before[host].has(path) && rounds[index - 1]?.after[host].has(path) !== true
+    const isOfOther = commands.some(({ writer }) => writer !== round.commands.at(-1)!.writer)
+    return isOfMachine || (isOfOther && !before[host].has(path) && after[host].has(path))
+  })
 }
 
 /**
@@ -99,12 +116,14 @@ export function isRaced({ causes }: Round, host: Host): boolean {
   return causes[host] === 'race'
 }
 
-/** The entries that the application sees. Of releases, these are the entries of the current one. */
-export function treeIn({ site, shape }: Story, disk: Snapshot): Snapshot {
-  const top = shape === 'release' ? `${site}/${disk.get(`${site}/current`)?.data}/` : `${site}/`
-  return new Map(
-    [...disk].flatMap(([path, entry]) => (path.startsWith(top) && !HIDDEN.test(path) ? [[path.slice(top.length), entry]] : [])),
-  )
+/** The directory that the application runs from. Of releases, that is the current one. */
+export function topIn({ site, shape }: Story, disk: Snapshot): string {
+  return shape === 'release' ? `${site}/${disk.get(`${site}/current`)?.data}` : site
+}
+
+/** The entries that the application sees. */
+export function treeIn(story: Story, disk: Snapshot): Snapshot {
+  return new Map([...partOf(disk, topIn(story, disk))].filter(([path]) => !HIDDEN.test(path)))
 }
 
 export function holds(tree: Snapshot, build: Build): boolean {
@@ -121,24 +140,6 @@ export function isSameTree({ story, round, host }: Turn): boolean {
 function isCutShort(rounds: readonly Round[], host: Host): boolean {
   const last = rounds.findLast((one) => one.causes[host] === 'killed' || one.commands.some((command) => hasWritten(command, host)))
   return last?.causes[host] === 'killed'
-}
-
-/** Each user has a list of delivered files of its own. Without `--delete` another user's files stay, but the output has to say so. */
-function isOfAnotherList({ round, earlier, host }: Turn, build: Build, path: string): boolean {
-  const rounds = [...earlier, round]
-  const commands = rounds.flatMap((one) => one.commands)
-  const sender = commands.findLast((one) => one.build?.name === build.name)!
-  const author = commands.findLast((one) => one.build?.tree.has(path) === true)!
-  // A writer is told once, and a receipt that was lost may have had the warning.
-  const since = rounds.slice(rounds.findIndex((one) => one.commands.includes(author))).flatMap((one) => one.commands)
-  const isTold = since.some((one) => one.writer === sender.writer && one.isDryRun !== true && mayHaveWarned(one, host))
-  return sender.isDeleting !== true && sender.writer !== author.writer && isTold
-}
-
-function mayHaveWarned({ receipts }: Command, host: Host): boolean {
-  const receipt = receipts[host]
-  const lines = receipt?.files?.warnings ?? []
-  return receipt === undefined || receipt.error?.code === 'ssh-lost' || lines.some((line) => line.includes('another list'))
 }
 
 /** The time of a directory is left out, since each new entry changes it. */
@@ -160,6 +161,14 @@ function isPolycasts(path: string, old: Entry | undefined, now: Entry | undefine
   return (
     (old === undefined || now === undefined) && entry.kind === 'directory' && entry.uid === uid && (entry.mode & WRITABLE_BY_OTHERS) === 0
   )
+}
+
+/** Whether a path is a writer's folder for rescued files, or lies in one that no other user can enter. */
+function isRescuing(disk: Snapshot, path: string, writers: readonly Command[]): boolean {
+  const root = RESCUED.exec(path)?.[0]
+  const folder = disk.get(root ?? path)
+  if (folder?.kind !== 'directory' || !writers.some(({ writer }) => UIDS[writer] === folder.uid)) return false
+  return root === undefined ? RESCUE_FOLDER.test(path) && (folder.mode & WRITABLE_BY_OTHERS) === 0 : folder.mode === 0o700
 }
 
 function grantedBits({ build, mode }: Command, path: string, { kind }: Entry): number {

@@ -2,7 +2,9 @@
 import { KIB } from '../../testing/cluster.ts'
 import type { Snapshot } from '../like-rsync/snapshots.ts'
 import { hasWritten, holds, isRaced, isSameTree, isUnchanged, treeIn, type Turn } from './disk-checks.ts'
-import { haveBytesOf, hostOf, HOSTS, UIDS, type Build, type Cause, type Command, type Round, type Story } from './story.ts'
+import { GUARDED } from './ssh-world.ts'
+import { haveBytesOf, hostOf, HOSTS, UIDS, type Build, type Cause, type Command, type Story } from './story.ts'
+import { causesOf, isRefusal } from './visits.ts'
 
 /** The errors that a cause can give. A cause without a row can give any, except that of a bug. */
 const ERRORS: Readonly<Partial<Record<Cause, readonly string[]>>> = {
@@ -33,26 +35,19 @@ export function* checkReceipt(turn: Turn): Iterable<string> {
   else if (commands.length === 1) yield* checkDetails(turn, written[0]!, tree)
 }
 
-export function* checkExit({ commands }: Round): Iterable<string> {
-  for (const { kind, exit, receipts, events } of commands) {
-    if (exit === 'killed' || exit === 'hung') continue
-    const done = HOSTS.filter((host) => receipts[host]?.status === 'done').length
-    const wanted = kind === 'releases' || done === HOSTS.length ? 0 : 3
-    if (exit !== wanted) yield `${kind} exits with ${exit}, and ${done} hosts are done`
-    if (kind === 'releases') continue
-    const last = events.at(-1)
-    if (last?.event !== (wanted === 0 ? 'done' : 'error')) yield `${done} hosts are done, and the last event is ${last?.event}`
-    else if (last.event === 'done' || last.event === 'error') {
-      const told = HOSTS.map((host) => last.delivery?.members.find(({ name }) => hostOf(name) === host)?.receipt?.status ?? 'none')
-      if (told.some((status, index) => status !== receipts[HOSTS[index]!]?.status))
-        yield `the last event has other receipts: ${told.join()}`
-    }
-  }
+export function* checkExit({ story, round: { commands, after } }: Omit<Turn, 'host'>): Iterable<string> {
+  for (const command of commands) yield* checkExitOf(command, commands.length > 1)
+  const running = new Set(HOSTS.map((host) => story.builds.find((build) => holds(treeIn(story, after[host]), build))?.name))
+  if (commands.length > 1 && commands.every(({ exit }) => exit === 0) && running.size > 1)
+    yield `all commands exit with 0, but the hosts have ${[...running].join(' and ')}`
 }
 
-export function* checkFails({ story, round, host }: Turn): Iterable<string> {
-  for (const [index, { receipts }] of round.commands.entries()) {
-    const { status = 'done', error } = receipts[host] ?? {}
+export function* checkFails(turn: Turn): Iterable<string> {
+  const { story, round, host } = turn
+  for (const [index, command] of round.commands.entries()) {
+    const { status = 'done', error } = command.receipts[host] ?? {}
+    // The check `refusal` judges a command that runs alone.
+    if (isRefusal(turn, error?.code) && (round.commands.length === 1 || causesOf(turn, command).includes(error!.code))) continue
     // Only the first command of a round is hit by a kill.
     const cause = index === 0 ? round.causes[host] : undefined
     const isOutranked = story.shape === 'release' && round.commands.length > 1 && error?.code === 'delivery-superseded'
@@ -103,6 +98,28 @@ export function* checkUpdate({ round, host }: Turn): Iterable<string> {
   }
 }
 
+function* checkExitOf({ kind, exit, receipts, events, list, except, isMistyped }: Command, hasRival: boolean): Iterable<string> {
+  if (exit === 'killed' || exit === 'hung') return
+  if (isMistyped === true && Object.keys(receipts).length === 0 && (exit === 1 || exit === 2)) return
+  if (kind === 'releases') {
+    const states = list?.members?.map(({ state }) => state) ?? []
+    if (exit !== (states.every((state) => state === 'desired') ? 0 : 3)) yield `releases exits with ${exit}, and lists ${states.join()}`
+    return
+  }
+  const last = events.at(-1)
+  const members = last?.event === 'done' || last?.event === 'error' ? last.delivery?.members : undefined
+  const told = HOSTS.map((host) => members?.find(({ name }) => hostOf(name) === host)?.receipt)
+  // A rival may overwrite a host that is done, and the last event then takes its receipt back.
+  const statuses = HOSTS.map((host, index) =>
+    hasRival && told[index]?.error?.code === 'deploy-overlapped' ? 'failed' : receipts[host]?.status,
+  )
+  const wanted = HOSTS.every((host, index) => host === except || statuses[index] === 'done') ? 0 : 3
+  if (exit !== wanted) yield `${kind} exits with ${exit}, and its receipts say ${statuses.join()}`
+  if (last?.event !== (wanted === 0 ? 'done' : 'error')) yield `its receipts say ${statuses.join()}, and the last event is ${last?.event}`
+  else if (told.some((receipt, index) => receipt?.status !== statuses[index]))
+    yield `the last event has other receipts: ${told.map((receipt) => receipt?.status).join()}`
+}
+
 function* checkDetails(turn: Turn, command: Command, tree: Snapshot): Iterable<string> {
   const { story, round, earlier, host } = turn
   const { files, hook } = command.receipts[host]!
@@ -115,15 +132,17 @@ function* checkDetails(turn: Turn, command: Command, tree: Snapshot): Iterable<s
     if (build.name === newest!.name || targets.size > 1) yield `the undo has led to ${build.name}, and to ${targets.size} releases in all`
     return
   }
-  const paths = [...build.tree].flatMap(([path, { kind }]) => (kind === 'file' ? path : []))
-  for (const path of paths) {
+  const paths = [...build.tree].flatMap(([path, { kind }]) => (kind === 'directory' ? [] : path))
+  for (const path of paths.filter((one) => tree.get(one)!.kind === 'file')) {
     const { mode, uid } = tree.get(path)!
     if (mode !== (command.mode ?? mode) || (command.owner !== undefined && uid !== UIDS[command.owner]))
       yield `${path} has the mode ${mode.toString(8)} and the owner ${uid}`
   }
-  if (story.shape === 'release' || [...old.values()].some(({ kind }) => kind === 'link')) return
+  if (story.shape === 'release' || [...old.values()].some(({ kind, data }) => kind === 'link' && data.startsWith(GUARDED))) return
   const written = paths.filter((path) => !isUnchanged(old.get(path), tree.get(path))).length
-  const removed = [...old].filter(([path, { kind }]) => kind !== 'directory' && !tree.has(path)).length
+  const removed = [...old].filter(
+    ([path, { kind }]) => kind !== 'directory' && (tree.get(path)?.kind ?? 'directory') === 'directory',
+  ).length
   if (files?.written !== written || files.unchanged !== paths.length - written || files.removed !== removed)
     yield `it has written ${written} of ${paths.length} files and removed ${removed}, and says ${JSON.stringify(files)}`
 }

@@ -1,12 +1,10 @@
 /** The destination of one scene: it makes the builds and the commands for it, runs them in rounds, and writes the story. */
-import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import path from 'node:path'
 import type { DeliveryEvent } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { DestinationInfo } from '#src/agent/deliveries/orders/destinations/destination-info.js'
 import type { Random } from '#src/core/lib/random.js'
-import { sampleBytes, type CliResult, type RunningCli } from '../../testing/cluster.ts'
-import { snapshotOf } from '../like-rsync/snapshots.ts'
+import type { CliResult, RunningCli } from '../../testing/cluster.ts'
 import { chance } from '../play/chance.ts'
+import { writeBuild, type BuildWishes } from './builds.ts'
 import type { SshWorld } from './ssh-world.ts'
 import { hostOf, HOSTS, type Build, type Command, type Intent, type Round, type Shape, type Story, type User } from './story.ts'
 
@@ -32,13 +30,16 @@ export const WAYS = ['direct', 'relay'] as const
 /** Far above the time of any command on a busy machine, including the wait for a dead writer's lock. */
 const HANG_MS = 150_000
 
-export interface Wishes extends Pick<Intent, 'isDeleting' | 'isDryRun' | 'mode' | 'hook' | 'similarAt'> {
+export interface Wishes extends Omit<Intent, 'kind' | 'words' | 'writer'> {
   readonly login: Login
   readonly way?: (typeof WAYS)[number]
-  readonly build?: Build
   /** Only root can give files away. */
   readonly owner?: User | undefined
   readonly flags?: readonly string[]
+  /** These words stand in the place of the sources, `--dest` and `--delete`. */
+  readonly typed?: readonly string[]
+  /** The operator means these flags, and leaves them out. */
+  readonly forgotten?: readonly ('--shared' | '--then')[]
 }
 
 export interface RoundWishes {
@@ -86,56 +87,37 @@ export class Site {
     return this.random.pick(WRITERS[this.owner])
   }
 
-  /**
-   * Builds share some files, and each has some of its own. They lie in a folder like /tmp, whose rights must not travel.
-   * The index ends with `bulk`, or with that many new bytes.
-   */
-  newBuild(bulk: number | Buffer = 0): Build {
-    const name = `${this.story.name}-v${this.story.builds.length + 1}`
-    const top = path.join(this.world.hosts.directory, name)
-    const write = (file: string, text: string | Buffer, mode: number = 0o644): void => {
-      mkdirSync(path.dirname(path.join(top, file)), { recursive: true, mode: 0o755 })
-      writeFileSync(path.join(top, file), text, { mode })
-    }
-    const { shape } = this.story
-    write('index', Buffer.concat([Buffer.from(`${name}\n`), typeof bulk === 'number' ? sampleBytes(name, bulk) : bulk]))
-    if (shape !== 'file') {
-      write('secret', name, 0o600)
-      write('sub/a', name, this.random.pick([0o644, 0o640, 0o755]))
-      write(`sub/only-${name}`, name)
-      for (let number = 0; number < 24; number++) write(`lib/${number % 6}/${number}`, chance(this.random, 0.7) ? name : 'common')
-    }
-    if (shape === 'directory' || shape === 'release') write(`only-${name}`, name)
-    const tree = new Map(snapshotOf(top))
-    if (shape === 'several') {
-      // A link that is named as a source arrives as the file that it leads to.
-      symlinkSync('sub/a', path.join(top, 'named'))
-      tree.set('named', tree.get('sub/a')!)
-    }
-    if (shape === 'several' || shape === 'file') chmodSync(top, 0o1777)
-    this.story.builds.push({ name, tree })
-    return { name, tree }
+  newBuild(wishes: BuildWishes = {}): Build {
+    const { name, shape, builds } = this.story
+    const title = wishes.kind === 'foreign' ? 'blog' : `${name}-v${builds.length + 1}`
+    builds.push(writeBuild(this.world.hosts.directory, title, shape, this.random, wishes))
+    return builds.at(-1)!
   }
 
   /** Root gives its files to the site's owner, so that the owner's logins can replace them. */
   send({ login, way = chance(this.random, 0.6) ? 'direct' : 'relay', build = this.newBuild(), flags = [], ...wishes }: Wishes): Intent {
     const { shape } = this.story
+    const { typed, forgotten = [], allow = [] } = wishes
     const { writer } = LOGINS[login]
     const owner = writer !== 'root' ? undefined : this.owner === 'root' ? wishes.owner : this.owner
     const isDeleting = wishes.isDeleting === true && (shape === 'directory' || shape === 'several')
-    const names = [...build.tree.keys()].filter((name) => !name.includes('/')).map((name) => `${build.name}/${name}`)
-    const target = shape === 'file' || shape === 'several' ? [...names, '--dest', `${this.dest}/`] : [build.name, '--dest', this.dest]
+    const isReplacing = wishes.isReplacing === true && shape === 'directory'
+    const names = [...build.tree.keys()].filter((name) => !name.includes('/')).map((name) => `${build.source}/${name}`)
+    const target = shape === 'file' || shape === 'several' ? [...names, '--dest', `${this.dest}/`] : [build.source, '--dest', this.dest]
     const index = shape === 'release' ? 'index' : `${this.path}/index`
+    const hook = `head -n 1 ${index}${wishes.hook === 'failing' ? '; exit 1' : ''}`
     const words = [
-      ...['send', ...target, ...loginWords(login), ...flags],
-      ...(shape === 'release' ? ['--release', '--id', build.name, '--shared', 'uploads/'] : ['--ssh-way', way]),
-      ...(isDeleting ? ['--delete'] : []),
+      ...['send', ...(typed ?? [...target, ...(isDeleting ? ['--delete'] : [])]), ...loginWords(login), ...flags],
+      ...(shape === 'release' ? ['--release', '--id', build.name] : ['--ssh-way', way]),
+      ...(shape === 'release' && !forgotten.includes('--shared') ? ['--shared', 'uploads/'] : []),
+      ...(isReplacing ? ['--replace'] : []),
+      ...allow.flatMap((code) => ['--allow', code]),
       ...(wishes.isDryRun === true ? ['--dry-run'] : []),
       ...(wishes.mode === undefined ? [] : ['--mode', `0${wishes.mode.toString(8)}`]),
       ...(owner === undefined ? [] : ['--owner', owner]),
-      ...(wishes.hook === undefined ? [] : ['--then', `head -n 1 ${index}${wishes.hook === 'failing' ? '; exit 1' : ''}`]),
+      ...(wishes.hook === undefined || forgotten.includes('--then') ? [] : ['--then', hook]),
     ]
-    return { ...wishes, kind: 'send', words, writer, build, owner, isDeleting }
+    return { ...wishes, kind: 'send', words, writer, build, owner, isDeleting, isReplacing }
   }
 
   about(kind: 'undo' | 'releases', login: Login): Intent {
@@ -192,6 +174,7 @@ function commandOf(intent: Intent, { code, signal, stdout, stderr }: CliResult, 
   const events = documents.filter((one): one is DeliveryEvent => one.event !== undefined)
   const receipts = events.flatMap((one) => (one.event === 'receipt' ? [[hostOf(one.receipt.member), one.receipt] as const] : []))
   const list = documents.flatMap((one) => (one.event === undefined ? (one.destinations ?? []) : []))[0]
+  const errorCode = (documents.at(-1) as { error?: { code: string } } | undefined)?.error?.code
   const exit = isHung ? 'hung' : (code ?? (signal === 'SIGKILL' ? 'killed' : 'crashed'))
-  return { ...intent, exit, receipts: Object.fromEntries(receipts), events, list, stderr }
+  return { ...intent, exit, receipts: Object.fromEntries(receipts), events, errorCode, list, stderr }
 }

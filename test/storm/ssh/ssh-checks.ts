@@ -2,16 +2,20 @@ import type { Violation } from '../checks/violation.ts'
 import { checkBuild, checkFiles, checkOutside, checkRights, type Turn } from './disk-checks.ts'
 import { checkExit, checkFails, checkList, checkReceipt, checkResume, checkUpdate } from './report-checks.ts'
 import { HOSTS, SSH_CHECKS, type Round, type Story } from './story.ts'
+import { checkSafety } from './visits.ts'
 
 export type SshViolation = Violation<(typeof SSH_CHECKS)[number]>
 
 const CHECKERS: Readonly<Record<SshViolation['check'], (turn: Omit<Turn, 'host'>) => Iterable<string>>> = {
+  loss: onEachHost((turn) => checkSafety('loss', turn)),
+  meant: onEachHost((turn) => checkSafety('meant', turn)),
+  refusal: onEachHost((turn) => checkSafety('refusal', turn)),
   outside: onEachHost(checkOutside),
   rights: onEachHost(checkRights),
   programs: ({ round: { ran } }) => (ran.length === 0 ? [] : [`root has run ${ran.join(' ')}`]),
   build: onEachHost(checkBuild),
   receipt: onEachHost(checkReceipt),
-  exit: ({ round }) => checkExit(round),
+  exit: checkExit,
   fails: onEachHost(checkFails),
   list: onEachHost(checkList),
   resume: onEachHost(checkResume),

@@ -7,10 +7,14 @@ import { GUARDED } from './ssh-world.ts'
 
 /** Each scene has the name of the check that it must set off. */
 export const SABOTAGE: Readonly<Record<string, SshScene>> = {
+  loss: spoiling('rm mine'),
+  meant: spoiling('rm index'),
+  // The story does not know that the command is mistyped.
+  refusal: onRootsSite((site) => site.play([site.send({ login: 'sudo', flags: ['--ssh-except', 'wbe2'] })])),
   outside: spoiling(`echo changed >${GUARDED}/index`),
   rights: spoiling('chmod o+r secret'),
-  build: spoiling('cp /run/shared/build-v1/sub/a sub/a'),
-  receipt: spoiling('cp -R /run/shared/receipt-v1/. .; rm only-*2 sub/only-*2'),
+  build: spoiling('cp /run/shared/build-v1/site/sub/a sub/a'),
+  receipt: spoiling('rm -r sub/shifting; cp -R /run/shared/receipt-v1/site/. .; rm only-*2 sub/only-*2'),
   files: spoiling('mkdir .polycast-forgotten'),
   programs: onRootsSite(async (site) => {
     await plantPrograms(site, 'web1')
@@ -28,7 +32,9 @@ export const SABOTAGE: Readonly<Record<string, SshScene>> = {
   resume: onRootsSite((site) =>
     hurried(site, () => site.world.runOnAll('root', 'find /srv /tmp /var/tmp -name "*polycast-*" -prune -exec rm -rf {} +')),
   ),
-  update: onRootsSite((site) => site.play([site.send({ login: 'sudo', way: 'direct', build: site.newBuild(1000), similarAt: ['web1'] })])),
+  update: onRootsSite((site) =>
+    site.play([site.send({ login: 'sudo', way: 'direct', build: site.newBuild({ bulk: 1000 }), similarAt: ['web1'] })]),
+  ),
   list: { shapes: ['release'], owners: ['root'], play: switchUnseen },
 }
 

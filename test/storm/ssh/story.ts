@@ -16,8 +16,12 @@ export type Shape = 'file' | 'directory' | 'several' | 'release'
 export interface Build {
   /** The text of its file `index`. */
   readonly name: string
+  /** Its directory, relative to the operator's folder. */
+  readonly source: string
   /** The entries that a destination should get. */
   readonly tree: Snapshot
+  /** It is of another project than the scene's other builds. */
+  readonly isForeign: boolean
 }
 
 /**
@@ -37,6 +41,14 @@ export interface Intent {
   readonly writer: User
   readonly build?: Build
   readonly isDeleting?: boolean | undefined
+  readonly isReplacing?: boolean | undefined
+  readonly allow?: readonly string[] | undefined
+  /** The words have a slip, and the other fields say what the operator meant. */
+  readonly isMistyped?: boolean | undefined
+  /** The operator means to exclude the files that ../safety/slips.ts names. */
+  readonly isSparing?: boolean | undefined
+  /** The host that the operator means to leave out. */
+  readonly except?: Host | undefined
   readonly isDryRun?: boolean | undefined
   readonly mode?: number | undefined
   readonly owner?: User | undefined
@@ -51,6 +63,8 @@ export interface Command extends Intent {
   readonly exit: number | 'killed' | 'hung' | 'crashed'
   readonly receipts: Readonly<Partial<Record<Host, SshReceipt>>>
   readonly events: readonly DeliveryEvent[]
+  /** The code with which the whole command has ended. */
+  readonly errorCode: string | undefined
   /** The answer of `releases`. */
   readonly list: DestinationInfo | undefined
   readonly stderr: string
@@ -82,6 +96,9 @@ export interface Story {
 
 /** The promises that the storm over ssh checks. ../README.md says what each one means. */
 export const SSH_CHECKS = [
+  'loss',
+  'meant',
+  'refusal',
   'outside',
   'rights',
   'programs',

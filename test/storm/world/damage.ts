@@ -22,7 +22,7 @@ export function harm(file: string, how: Harm, random: Random): void {
 
 /**
  * The agent's files that are not empty, by their kinds, the newest first. Two files are of one kind if their paths differ only in
- * hexadecimal names. The paths are relative, and delivered files are left out.
+ * hexadecimal names. The paths are relative, and delivered and rescued files are left out.
  */
 export function filesByKind(dataDirectory: string): Map<string, string[]> {
   const files = filesBelow(dataDirectory, '').toSorted((a, b) => b.mtimeMs - a.mtimeMs)
@@ -35,7 +35,7 @@ export function filesByKind(dataDirectory: string): Map<string, string[]> {
 }
 
 function filesBelow(top: string, name: string): { name: string; mtimeMs: number }[] {
-  const stats = name === 'files' ? undefined : fs.lstatSync(path.join(top, name), { throwIfNoEntry: false })
+  const stats = name === 'files' || name === 'rescued' ? undefined : fs.lstatSync(path.join(top, name), { throwIfNoEntry: false })
   if (stats?.isDirectory() !== true) return stats?.isFile() === true && stats.size > 0 ? [{ name, mtimeMs: stats.mtimeMs }] : []
   try {
     return fs.readdirSync(path.join(top, name)).flatMap((entry) => filesBelow(top, path.join(name, entry)))

@@ -9,8 +9,15 @@ import type { Member } from './member.ts'
 import { writeInPlace } from './source.ts'
 import { hashOf } from './versions.ts'
 
-/** An edit puts this at the beginning of a file. */
-const EDIT_MARK = Buffer.from('EDITED BY ITS OWNER')
+/** An edit puts this at the beginning of a file, and then its number. */
+const EDIT_MARK = Buffer.from('EDITED BY ITS OWNER ')
+const NUMBER_DIGITS = 6
+
+/** The name of a stage, in which an agent writes new files before it renames them. */
+export const STAGE: RegExp = /^\.polycast-[0-9a-f]{8}$/
+
+/** The path that some releases share. */
+export const SHARED_PATH = 'uploads'
 
 export class Place {
   readonly name: string
@@ -48,6 +55,7 @@ export class Place {
         isRelease,
         files,
         ...(this.sharedPath !== undefined && { isShared: true }),
+        ...(isRelease && this.#isSharing(member) && { isSharing: true }),
       })
     }
     this.#lastSeen.set(member, files)
@@ -58,9 +66,26 @@ export class Place {
   meddle(member: Member, file: string, how: 'edits' | 'deletes' | 'rots'): void {
     const target = path.join(this.pathOn(member), file)
     const write = how === 'rots' ? writeUnnoticed : writeInPlace
-    unlessGone(() => (how === 'deletes' ? fs.unlinkSync(target) : write(target, EDIT_MARK, 0)))
-    this.#recorder.history.edits.push({ at: this.#recorder.now(), place: this.name, member: member.name, path: file })
+    const { edits } = this.#recorder.history
+    const [former, mark] = [markIn(target), `${String(EDIT_MARK)}${String(edits.length).padStart(NUMBER_DIGITS, '0')}`]
+    for (const edit of edits) if (edit.mark === former) edit.mark = undefined
+    unlessGone(() => (how === 'deletes' ? fs.unlinkSync(target) : write(target, Buffer.from(mark), 0)))
+    const mustSurvive = how === 'edits' && !this.#mayBeRenaming(member) && markIn(target) === mark
+    edits.push({ at: this.#recorder.now(), place: this.name, member: member.name, path: file, ...(mustSurvive && { mark }) })
     this.#recorder.note(this.name, `the ${how === 'rots' ? 'disk' : 'owner'} of ${member.name} ${how} '${file}'`)
+  }
+
+  /** No program can replace a file only if it is unchanged. So an edit may be lost between an agent's last look and its rename. */
+  #mayBeRenaming(member: Member): boolean {
+    const isAwaited = this.#recorder.history.orders.some(({ place, receipts }) => place === this.name && !(member.name in receipts))
+    const folders = [member.agent.received(''), this.pathOn(member)].filter((one) =>
+      fs.statSync(one, { throwIfNoEntry: false })?.isDirectory(),
+    )
+    return isAwaited && folders.some((folder) => unlessGone(() => fs.readdirSync(folder))?.some((name) => STAGE.test(name)))
+  }
+
+  #isSharing(member: Member): boolean {
+    return fs.lstatSync(path.join(this.pathOn(member), 'current', SHARED_PATH), { throwIfNoEntry: false })?.isSymbolicLink() === true
   }
 
   /**
@@ -94,6 +119,22 @@ export class Place {
     }
     return this.#hashes.get(key)!
   }
+}
+
+/** The marks of the edits that a member still has, at its destinations or in its rescue folder. */
+export function marksOn({ agent }: Member): string[] {
+  return [agent.received(''), path.join(agent.dataDirectory, 'rescued')]
+    .flatMap((top) => unlessGone(() => fs.readdirSync(top, { recursive: true, withFileTypes: true })) ?? [])
+    .flatMap((entry) => (entry.isFile() ? (markIn(path.join(entry.parentPath, entry.name)) ?? []) : []))
+}
+
+function markIn(file: string): string | undefined {
+  const start = Buffer.alloc(EDIT_MARK.length + NUMBER_DIGITS)
+  const descriptor = unlessGone(() => fs.openSync(file, 'r'))
+  if (descriptor === undefined) return undefined
+  fs.readSync(descriptor, start)
+  fs.closeSync(descriptor)
+  return start.subarray(0, EDIT_MARK.length).equals(EDIT_MARK) ? String(start) : undefined
 }
 
 /** Gives undefined if an agent has removed a file that `act` needs. */

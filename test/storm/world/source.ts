@@ -33,8 +33,6 @@ export class Source {
   /** Orders share this entry of the history until the next version. */
   facts: SourceFacts
   readonly #parts: SourceParts
-  /** An order that is given during a slow write may rightly deliver half a file. So writes and the giving of orders take turns. */
-  readonly #givings = new Set<Promise<void>>()
   #writing: Promise<void> = Promise.resolve()
 
   constructor(parts: SourceParts, kind: SourceKind, name: string, version: Version) {
@@ -45,14 +43,6 @@ export class Source {
     this.version = version
     this.facts = factsOf(kind, version)
     for (const [file, bytes] of Object.entries(version.files)) this.#replace(file, bytes, version)
-  }
-
-  /** Keeps slow writers away until the function that it gives is called. */
-  async holdStill(): Promise<() => void> {
-    await this.#writing
-    let release!: () => void
-    this.#givings.add(new Promise((resolve) => (release = resolve)))
-    return release
   }
 
   /** Puts the next version in its place, file by file. Its `facts` change before its files do. */
@@ -88,7 +78,7 @@ export class Source {
     const target = path.join(this.location, file)
     if (how === 'replaced' || this.kind === 'url') this.#replace(file, bytes, successor)
     else if (how === 'patched') writeInPlace(target, bytes.subarray(offset), offset)
-    else await (this.#writing = Promise.all(this.#givings).then(() => writeSlowly(target, bytes)))
+    else await (this.#writing = writeSlowly(target, bytes))
     spoiled.to = this.#parts.recorder.now()
   }
 
@@ -104,10 +94,11 @@ export class Source {
   }
 }
 
-/** One write of at most a page, so that no reader sees half of it. */
+/** One write of at most a page, so that no reader sees half of it. It is synced, so that a power cut does not undo it. */
 export function writeInPlace(file: string, bytes: Buffer, offset: number): void {
   const descriptor = fs.openSync(file, 'r+')
   fs.writeSync(descriptor, bytes, 0, bytes.length, offset)
+  fs.fsyncSync(descriptor)
   fs.closeSync(descriptor)
 }
 

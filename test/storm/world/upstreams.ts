@@ -41,8 +41,9 @@ export class Upstreams {
     return this.#web.url(`/${name}`).href
   }
 
-  removeFile(name: string): void {
-    this.#web.on(`/${name}`, answer(404))
+  /** The server answers with this status from now on. */
+  removeFile(name: string, status: number = 404): void {
+    this.#web.on(`/${name}`, answer(status))
   }
 
   /** Moves the tag `latest` of a repository to a new image. */

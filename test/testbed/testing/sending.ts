@@ -31,7 +31,7 @@ export class Sending {
   /** Sends these bytes, or this many new ones. */
   static async begin(cluster: Cluster, sender: Agent, dest: string, what: Buffer | number): Promise<Sending> {
     const bytes = typeof what === 'number' ? sampleBytes(`${cluster.directory}${dest}`, what) : what
-    const command = sender.startCli('send', await cluster.file(dest, bytes), '--to', 'all', '--dest', dest, '--json')
+    const command = sender.startCli('send', await cluster.file(dest, bytes), '--to', 'all', '--no-here', '--dest', dest, '--json')
     return new Sending(dest, bytes, command)
   }
 

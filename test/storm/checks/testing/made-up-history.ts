@@ -28,7 +28,7 @@ export function source(name: string, paths: readonly string[] = [''], kind: Sour
 export function done(version: string, from: number, to: number, more: Partial<Order> = {}): Order {
   const receipts = Object.fromEntries(MEMBERS.map(({ name }) => [name, { at: 1000 * to }]))
   const times = { from: 1000 * from, acceptedAt: 1000 * from, to: 1000 * to, progress: [] }
-  return { id: version, kind: 'send', place: PLACE, at: 's1', here: true, source: source(version), ...times, receipts, result: {}, ...more }
+  return { id: version, kind: 'send', place: PLACE, at: 's1', source: source(version), ...times, receipts, result: {}, ...more }
 }
 
 /** The same order, which has failed on m. */

@@ -1,0 +1,48 @@
+/** Real agents of the last release in a secured cluster with agents of this version, as during an upgrade. */
+import assert from 'node:assert/strict'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import path from 'node:path'
+import { test } from 'node:test'
+import { Cluster } from '../testing/cluster.ts'
+import { SecuredCluster } from '../testing/secured-directory.ts'
+import { programOf, skipWithout, VERSION_0_6 } from './testing/released-programs.ts'
+import { upgradeInPlace } from './testing/upgrade-in-place.ts'
+
+const skip = skipWithout(VERSION_0_6)
+
+test('the data directories of 0.6.0 go on delivering after an upgrade and a chown -R', { skip }, (t) =>
+  upgradeInPlace(t, programOf(VERSION_0_6)),
+)
+
+test('signed orders go in both directions, and an agent of 0.6.0 takes one that allows a hazard', { skip }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const secured = new SecuredCluster(cluster)
+  const main = programOf(VERSION_0_6)
+  const old = await cluster.start('old', { main, dataDirectory: await secured.directory('old', 'seed') })
+  const today = await cluster.start('today', { join: [old], dataDirectory: await secured.directory('today', 'seed') })
+  await cluster.joined(old, today)
+
+  for (const [sender, receiver] of [
+    [today, old],
+    [old, today],
+  ] as const) {
+    const source = path.join(cluster.directory, sender.name)
+    const send = async (...flags: string[]): Promise<void> => {
+      const { code, stdout, stderr } = await sender.cli('send', source, '--to', receiver.name, ...flags)
+      assert.equal(code, 0, stdout + stderr)
+    }
+    for (const name of ['index', 'dropped']) await cluster.file(`${sender.name}/${name}`, Buffer.from('1'))
+    await send()
+    await cluster.file(`${sender.name}/index`, Buffer.from('2'))
+    rmSync(path.join(source, 'dropped'))
+    await send('--mode', '0640')
+    assert.equal(readFileSync(receiver.received(`${sender.name}/index`), 'utf8'), '2')
+    assert.ok(!existsSync(receiver.received(`${sender.name}/dropped`)))
+    await send('--release', '--dest', 'app')
+    assert.equal(readFileSync(receiver.received('app/current/index'), 'utf8'), '2')
+    if (sender === old) continue
+    rmSync(path.join(source, 'index'))
+    await send('--allow', 'source-empty')
+    assert.ok(!existsSync(receiver.received(`${sender.name}/index`)))
+  }
+})
