@@ -54,6 +54,25 @@ for (const others of [SEEDS, ['seed1'], []]) {
   })
 }
 
+test('when a replica misses a receipt and then gets the end, it shows the delivery as done', async (t) => {
+  const bed = await Bed.open(t, [...SEEDS, 'web1', 'web2'])
+  await bed.start('ci')
+  const gates = { web1: gate(), web2: gate() }
+  bed.cluster.outputGate = (node) => gates[node as keyof typeof gates][0]
+  const delivery = await bed.of('ci').send({ source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', id: 'd1' })
+  const cut = `${bed.of('ci').calls.selfAddress} ${bed.of('seed2').calls.selfAddress}`
+  bed.cluster.cuts.add(cut)
+  gates.web1[1]()
+  await until(() => statuses(delivery.info()) === 'done,')
+  await bed.of('ci').cluster.leadership.flush('d1')
+  bed.cluster.cuts.delete(cut)
+  gates.web2[1]()
+  await delivery.ended
+  await bed.of('ci').cluster.leadership.flush('d1')
+  const info = await bed.of('seed2').cluster.show('d1')
+  assert.deepEqual([info.state, statuses(info)], ['done', 'done,done'])
+})
+
 test('an order keeps its rank through a restart and a failover', async (t) => {
   const bed = await Bed.open(t, SEEDS)
   await bed.start('ci')

@@ -28,7 +28,7 @@ import { DELIVERY_COMMAND, DELIVERY_DRIVES } from './failover-messages.ts'
 import type { CommandParams } from './failover-messages.ts'
 import type { Found } from './lookup.ts'
 import { CLAIM_KEY, etcdEntryOf, headOf, idOf, memberChange, ORDER_KEY, orderChanges, orderOf } from './order-records.ts'
-import { missingMembersOf, ownerChange, subjectOf } from './order-records.ts'
+import { missingMembersOf, namesIn, ownerChange, subjectOf } from './order-records.ts'
 import type { LedOrder } from './order-records.ts'
 
 /** A delivery that this node coordinates. */
@@ -295,14 +295,15 @@ export class LeadershipDriver {
 
   #changesOf({ order, members, hasOrder }: RequestOf<'write'>): Change[] {
     const { records, calls, time, guard } = this.#parts
-    const receipts = [ownerChange(order.lead), ...members.map((name) => memberChange(order, name))]
+    const held = records.held(subjectOf(order.id))
+    const receiptsOf = (names: readonly string[]): Change[] => [ownerChange(order.lead), ...names.map((name) => memberChange(order, name))]
     // The order has the number of its members, which must fall when one is taken off.
-    if (!hasOrder && members.every((name) => Object.hasOwn(order.members, name))) return receipts
+    if (!hasOrder && members.every((name) => Object.hasOwn(order.members, name))) return receiptsOf(members)
     const signed = order.signed ?? guard?.sign(wordsOf(order, order.lead.origin), termsOf(order))
-    const hasClaim = records.held(subjectOf(order.id))?.get(CLAIM_KEY)?.isPinned === true
-    // The order comes after the receipts, so a replica that has the end also has all of them.
+    const hasClaim = held?.get(CLAIM_KEY)?.isPinned === true
+    // A replica may have missed an earlier write, and would then show a wrong result. So the end comes after all receipts, in one write.
     return [
-      ...receipts,
+      ...receiptsOf(order.ended === undefined ? members : [...new Set([...members, ...Object.keys(order.members), ...namesIn(held)])]),
       ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), shunsOlderStandbys(calls, order)),
       ...(hasClaim ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]

@@ -60,6 +60,11 @@ export function memberChange({ members }: OrderRecord, name: string): Change {
   return { key: `${MEMBER_KEY}${name}`, value: Object.hasOwn(members, name) ? (members[name] ?? 0) : undefined }
 }
 
+/** The members that have a record in a subject, also those that were taken off the order. */
+export function namesIn(subject: Subject | undefined): string[] {
+  return [...(subject?.keys() ?? [])].flatMap((key) => (key.startsWith(MEMBER_KEY) ? key.slice(MEMBER_KEY.length) : []))
+}
+
 /** The order in a subject, without its members; undefined where there is none that this version can read. */
 export function headOf(subject: Subject | undefined): Omit<LedOrder, 'members'> | undefined {
   const record = subject?.get(ORDER_KEY)
