@@ -1,40 +1,56 @@
-/** Finds the user of the program at the other end of a TCP connection within this machine, in Linux's tables of sockets (proc_net(5)). */
-import { readFile } from 'node:fs/promises'
+/** Finds the user of the program at the other end of a TCP connection within this machine. Only Linux tells that. */
+import { readFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { endianness } from 'node:os'
-import { ipBytes } from '../ip-bytes.ts'
+import { findSocket, type ListedSocket } from './socket-table.ts'
 
 type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>
 
-/** The kernel shows a socket that its program has closed as root's, so only this state counts. */
-const ESTABLISHED = '01'
+/** The map of the first user namespace, which has all ids. */
+const WHOLE_MAP = /^\s*0\s+0\s+4294967295\s*$/
+
+const callers = new WeakMap<Ends, Promise<number | undefined>>()
+let unmapped: { readonly uid: number | undefined } | undefined
+
+/**
+ * The user id of the program that has made a connection to this one, remembered for that connection. It is undefined if the program is on
+ * another machine or in another network namespace, if it has closed its socket, or if the kernel does not tell.
+ */
+export function peerUserOf(socket: Ends): Promise<number | undefined> {
+  let user = callers.get(socket)
+  if (user === undefined) {
+    user = farSocketOf(socket).then((found) => (found?.isConnected === true ? userOf(found) : undefined))
+    callers.set(socket, user)
+  }
+  return user
+}
 
 /** Whether the peer runs as root or as this process's user, and so can read the same files. False where that cannot be found out. */
 export async function hasOwnRights(socket: Ends): Promise<boolean> {
-  // A table is missing on other systems, and without IPv6.
-  const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'latin1').catch(() => '')))
-  const uid = peerUserIn(tables.join('\n'), socket)
-  return uid !== undefined && (uid === 0 || uid === process.getuid?.())
+  return isRootOrSelf(await peerUserOf(socket))
 }
 
-/** The user id of the socket whose own end is the peer's. */
-export function peerUserIn(table: string, { remoteAddress, remotePort, localAddress, localPort }: Ends): number | undefined {
-  const [theirs, ours] = [formsOf(remoteAddress, remotePort), formsOf(localAddress, localPort)]
-  for (const line of table.split('\n')) {
-    const [, from = '', to = '', state, , , , uid] = line.trim().split(/\s+/)
-    if (state === ESTABLISHED && theirs.includes(from) && ours.includes(to)) return Number(uid)
+function isRootOrSelf(uid: number | undefined): boolean {
+  return uid !== undefined && (uid === 0 || uid === process.geteuid?.())
+}
+
+function farSocketOf({ remoteAddress = '', remotePort = 0, localAddress = '', localPort = 0 }: Ends): Promise<ListedSocket | undefined> {
+  return findSocket('tcp', { address: remoteAddress, port: remotePort }, { address: localAddress, port: localPort })
+}
+
+function userOf(found: ListedSocket | undefined): number | undefined {
+  return found?.isHeld === true && found.uid !== (unmapped ??= { uid: unmappedId() }).uid ? found.uid : undefined
+}
+
+/** In a user namespace, all users outside its map have one id. That id names nobody, even if this process has it too. */
+function unmappedId(): number | undefined {
+  const read = (path: string, otherwise: string): string => {
+    try {
+      return readFileSync(path, 'latin1')
+    } catch {
+      // A kernel without user namespaces has no map, and a sandbox may hide the settings.
+      return otherwise
+    }
   }
-  return undefined
-}
-
-/** An address and port as the tables write them. An IPv4 address also appears mapped into IPv6. */
-function formsOf(address = '', port = 0): string[] {
-  const plain = address.replace(/^::ffff:(?=\d+\.)/i, '').replace(/%.*/, '')
-  const bytes = ipBytes(plain)
-  if (bytes === undefined) return []
-  const forms = bytes.length === 4 ? [bytes, Buffer.concat([Buffer.alloc(10), Buffer.of(255, 255), bytes])] : [bytes]
-  return forms.map((form) => {
-    const words = endianness() === 'LE' ? Buffer.from(form).swap32() : Buffer.from(form)
-    return `${words.toString('hex')}:${port.toString(16).padStart(4, '0')}`.toUpperCase()
-  })
+  if (WHOLE_MAP.test(read('/proc/self/uid_map', '0 0 4294967295'))) return undefined
+  return Number(read('/proc/sys/kernel/overflowuid', '65534'))
 }

@@ -1,0 +1,143 @@
+/**
+ * Asks Linux about one socket of this network namespace. An exact lookup by sock_diag(7) takes microseconds. Without koffi, or on a kernel
+ * without that module, the tables of proc_net(5) are read instead, which takes milliseconds on a busy machine.
+ *
+ *   request = nlmsghdr:16 family:1 protocol:1 0:2 states:4 id
+ *   answer  = nlmsghdr:16 family:1 state:1 _:2 id _:12 uid:4 inode:4
+ *   id      = own-port:2 other-port:2 own-address:16 other-address:16 interface:4 cookie:8
+ */
+import { readFile } from 'node:fs/promises'
+import { endianness } from 'node:os'
+import { nativeCalls } from '../../../outputs/disk/native-calls.ts'
+import { ipBytes, ipText } from '../ip-bytes.ts'
+
+/** One end of a connection. */
+export interface End {
+  readonly address: string
+  readonly port: number
+}
+
+/** A socket as the kernel lists it. */
+export interface ListedSocket {
+  readonly uid: number
+  /** No program holds a socket that it has closed, or has not yet accepted. The kernel may then show it as root's. */
+  readonly isHeld: boolean
+  /** False for a socket that listens. */
+  readonly isConnected: boolean
+}
+
+type Protocol = 'tcp' | 'udp'
+
+/** The socket that gets the packets from `other` to `own`: a connected one, or else one that listens there. */
+export async function findSocket(protocol: Protocol, own: End, other: End): Promise<ListedSocket | undefined> {
+  const [ownBytes, otherBytes] = [bytesOf(own.address), bytesOf(other.address)]
+  if (ownBytes === undefined || ownBytes.length !== otherBytes?.length) return undefined
+  const found = askKernel()?.(protocol, { ...own, bytes: ownBytes }, { ...other, bytes: otherBytes }) ?? 'unanswered'
+  if (found !== 'unanswered') return found === 'missing' ? undefined : found
+  // A table is missing on other systems, and without IPv6.
+  const tables = await Promise.all(['', '6'].map((six) => readFile(`/proc/net/${protocol}${six}`, 'latin1').catch(() => '')))
+  return findInTable(tables.join('\n'), own, other)
+}
+
+/** As `findSocket`, in the text of the kernel's tables. */
+export function findInTable(table: string, own: End, other: End): ListedSocket | undefined {
+  const [exact, anywhere, others] = [formsOf(own), formsOf({ ...own, address: '0.0.0.0' }, '::'), formsOf(other)]
+  const rows = table
+    .split('\n')
+    .filter((line) => line.includes(portText(own.port)))
+    .map((line) => {
+      const [, from = '', to = '', , , , , uid, , inode] = line.trim().split(/\s+/)
+      return { from, to, socket: { uid: Number(uid), isHeld: inode !== '0', isConnected: !to.endsWith(portText(0)) } }
+    })
+  const listening = rows.filter(({ socket }) => !socket.isConnected)
+  const row =
+    rows.find(({ from, to }) => exact.includes(from) && others.includes(to)) ??
+    listening.find(({ from }) => exact.includes(from)) ??
+    listening.find(({ from }) => anywhere.includes(from))
+  return row?.socket
+}
+
+/** An IPv4 address that is mapped into IPv6 counts as IPv4. */
+function bytesOf(address: string): Uint8Array | undefined {
+  const bytes = ipBytes(address)
+  return bytes?.length === 16 ? ipBytes(ipText(bytes)) : bytes
+}
+
+function portText(port: number): string {
+  return `:${port.toString(16).padStart(4, '0').toUpperCase()}`
+}
+
+/** An end as the tables write it. A socket of IPv6 shows an IPv4 address in the form `inSix`. */
+function formsOf({ address, port }: End, inSix: string = `::ffff:${address}`): string[] {
+  return [bytesOf(address), ipBytes(address), ipBytes(inSix)].flatMap((bytes) => {
+    if (bytes === undefined) return []
+    const words = endianness() === 'LE' ? Buffer.from(bytes).swap32() : Buffer.from(bytes)
+    return `${words.toString('hex').toUpperCase()}${portText(port)}`
+  })
+}
+
+const AF_NETLINK = 16
+const SOCK_DGRAM_CLOEXEC = 0x80002
+const NETLINK_SOCK_DIAG = 4
+const SOCK_DIAG_BY_FAMILY = 20
+const NLM_F_REQUEST = 1
+const NLM_F_DUMP = 0x300
+const MSG_DONTWAIT = 0x40
+const ENOENT = 2
+const FAMILIES = { 4: 2, 16: 10 } as const
+const PROTOCOLS = { tcp: 6, udp: 17 } as const
+const REQUEST_BYTES = 72
+const ANSWER_BYTES = 88
+
+type RawEnd = End & { readonly bytes: Uint8Array }
+
+const askKernel = nativeCalls(
+  (program) => {
+    const open = program.func('socket', 'int', ['int', 'int', 'int'])
+    const close = program.func('close', 'int', ['int'])
+    const send = program.func('send', 'long', ['int', 'void *', 'size_t', 'int'])
+    const receive = program.func('recv', 'long', ['int', 'void *', 'size_t', 'int'])
+    /** The kernel has queued its answer when `send` returns. */
+    const exchange = (request: Buffer): Buffer => {
+      const answer = Buffer.alloc(ANSWER_BYTES)
+      const descriptor = open(AF_NETLINK, SOCK_DGRAM_CLOEXEC, NETLINK_SOCK_DIAG) as number
+      if (descriptor < 0) return answer
+      send(descriptor, request, request.length, 0)
+      receive(descriptor, answer, answer.length, MSG_DONTWAIT)
+      close(descriptor)
+      return answer
+    }
+    const hasModule: Partial<Record<Protocol, boolean>> = {}
+    return (protocol: Protocol, own: RawEnd, other: RawEnd): ListedSocket | 'missing' | 'unanswered' => {
+      // For UDP the kernel takes the ends of a packet, and for TCP those of the socket.
+      const answer = exchange(protocol === 'udp' ? requestOf(protocol, other, own) : requestOf(protocol, own, other))
+      if (answer.readUInt16LE(4) === SOCK_DIAG_BY_FAMILY)
+        return { uid: answer.readUInt32LE(80), isHeld: answer.readUInt32LE(84) !== 0, isConnected: answer.readUInt16BE(22) !== 0 }
+      if (!isEnoent(answer)) return 'unanswered'
+      // A kernel without the protocol's module answers ENOENT too, but then also to a request for a list.
+      hasModule[protocol] ??= !isEnoent(exchange(requestOf(protocol, own, other, NLM_F_DUMP)))
+      return hasModule[protocol] ? 'missing' : 'unanswered'
+    }
+  },
+  () => ['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch),
+)
+
+/** An error, and the end of a list, have their code after the header. */
+function isEnoent(answer: Buffer): boolean {
+  return answer.readInt32LE(16) === -ENOENT
+}
+
+/** The states are left at 0: an exact lookup ignores them, and a list is then empty. */
+function requestOf(protocol: Protocol, first: RawEnd, second: RawEnd, flags = 0): Buffer {
+  const request = Buffer.alloc(REQUEST_BYTES)
+  request.writeUInt32LE(REQUEST_BYTES, 0)
+  request.writeUInt16LE(SOCK_DIAG_BY_FAMILY, 4)
+  request.writeUInt16LE(NLM_F_REQUEST | flags, 6)
+  request.set([FAMILIES[first.bytes.length as 4 | 16], PROTOCOLS[protocol]], 16)
+  request.writeUInt16BE(first.port, 24)
+  request.writeUInt16BE(second.port, 26)
+  request.set(first.bytes, 28)
+  request.set(second.bytes, 44)
+  // A cookie of all ones matches every socket.
+  return request.fill(0xff, 64)
+}
