@@ -20,7 +20,7 @@ import type { ImageService } from './images/distribution/start-images.ts'
 import { LiveService } from './live/loading/live-service.ts'
 import type { ShellHooks } from './deliveries/releases/hooks.ts'
 import { WhyService, type WhyParts } from './operations/why/why-service.ts'
-import { s3Settings, sourceSettings } from './operations/config/worker-settings.ts'
+import { memberSources, s3Settings, sourceSettings } from './operations/config/worker-settings.ts'
 import type { Node } from './cluster/node/node.ts'
 import type { AgentContext } from './agent-context.ts'
 import { cacheObserver, deliveryObserver, imageObserver } from './agent-metrics.ts'
@@ -116,6 +116,7 @@ async function openDeliveries(
     login: temporary?.login,
     earlierReleases: temporary?.earlierReleases,
     s3: s3Settings(config),
+    memberSources: () => memberSources(context.config),
     updates: {
       versions: dataPlane.versions,
       mode: () => context.config.differences,

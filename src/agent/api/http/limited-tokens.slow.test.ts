@@ -75,7 +75,7 @@ test("a limited token is not served from somebody else's reading of a signed URL
   api.bed.clock.advance(1)
   for (const more of [{}, { sourceKey: URL_A }]) assert.equal(codeOf(await send(ci, guessed, more)), 'source-failed')
   for (const path of ['/v1/deliveries', `/v1/deliveries/${id}`, `/v1/deliveries/${id}/events`]) {
-    assert.match(String((await admin('GET', path)).bytes), /Signature=right/)
+    assert.match(String((await admin('GET', path)).bytes), /a\.bin\?…/)
     assert.doesNotMatch(String((await ci('GET', path)).bytes), /Signature=right/)
   }
   assert.doesNotMatch(String((await send(ci, guessed, { id })).bytes), /Signature=right/)

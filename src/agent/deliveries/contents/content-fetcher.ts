@@ -10,7 +10,7 @@ import type { Ticket, TransferProgress } from '../../transfer/data-plane/data-pl
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
 import { asPolycastError, damageIn, fail, isPolycastError, withDamage } from '../../base/errors.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import type { Opened } from './content-locator.ts'
+import type { Opened, SignUrl } from './content-locator.ts'
 import { ProviderFollower, type Provider } from './provider-follower.ts'
 import { findProvider, type ProviderParts } from './providers.ts'
 import type { Publication, Sealed } from './content-publisher.ts'
@@ -42,6 +42,8 @@ export interface AcquireOptions extends Allowing {
   /** The time of the order, by this node's steady time. Default: now. */
   readonly since?: number
   readonly priority?: Priority
+  /** Given if the order has a token. */
+  readonly signUrl?: SignUrl | undefined
   readonly signal: AbortSignal
   /** The store keeps the content until this aborts. */
   readonly keptUntil?: AbortSignal
@@ -104,7 +106,7 @@ export class ContentFetcher {
 
   /** Tries one provider after the other, as long as the provider is at fault. */
   #fromProviders(source: SourceName, options: AcquireOptions): Promise<Acquired> {
-    const { mayBeStale = false, since = this.#parts.time.now(), signal } = options
+    const { mayBeStale = false, since = this.#parts.time.now(), signal, signUrl } = options
     const freshness = { isFresh: options.isFresh && source.kind === 'url', mayBeStale, since }
     const [follower, avoid, emptied] = [new ProviderFollower(this.#parts), new Set<string>(), new Set<string>()]
     let broken = 0
@@ -112,7 +114,7 @@ export class ContentFetcher {
     return follower.follow(signal, {
       // A reading that is shared with others may wait long for its source's first answer, so a cancel does not wait for it. The reading
       // ends by itself if nobody wants it by then.
-      find: () => orCancelled(findProvider(this.#parts, source, { freshness, allow: options.allow, avoid, signal }), signal),
+      find: () => orCancelled(findProvider(this.#parts, source, { freshness, allow: options.allow, avoid, signal, signUrl }), signal),
       take: async (opened, attempt) => {
         const { publication, source: url, warnings = [] } = opened
         options.onFound?.(opened.ticket.swarmId)

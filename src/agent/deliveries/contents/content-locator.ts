@@ -76,15 +76,27 @@ const SEALED_TIMEOUT_MS = 40_000
 /** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
 export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
 
-interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing' | 'isSecured'> {
+/** What a seed of a secured cluster reads for members, beside public addresses. */
+export interface MemberReads {
+  /** The hosts that any member may name (host-list.ts). */
+  sources(): string
+  /** Whether a token has signed that this member asks for this URL. Such a URL may name any host. */
+  isOfToken(url: string, member: string, signed: unknown): boolean
+}
+
+/** Signs the request for a URL with the token of an order. */
+export type SignUrl = (url: string) => object
+
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
   readonly publisher: ContentPublisher
   readonly listings: Listings
   readonly urlResolver: UrlResolver
   readonly transfers: Transfers
   readonly mayHave?: MayHave | undefined
+  readonly memberReads?: MemberReads | undefined
 }
 
-type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal }
+type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal; readonly signUrl?: SignUrl | undefined }
 
 /** Finds the provider of a content, and answers the members that look for one. */
 export class ContentLocator {
@@ -108,10 +120,13 @@ export class ContentLocator {
   async url(source: UrlSource, options: UrlOptions): Promise<Opened> {
     const { calls, urlResolver, log } = this.#parts
     const { avoid } = options
+    let isDeclined = false
     const ask = async (owner: Member): Promise<Opened | 'here' | undefined> => {
       if (avoid.has(owner.name)) return undefined
       if (owner.name === calls.selfName) return 'here'
-      const opened = await this.#openAt(owner, source, options)
+      const answer = await this.#askOwner(owner, source, options)
+      isDeclined ||= answer === null && owner.isSenderOnly !== true && !namesLoopback(source.url)
+      const opened = answer === null ? undefined : await this.#openAt(owner, source, answer)
       if (opened === undefined) avoid.add(owner.name)
       return opened
     }
@@ -136,7 +151,7 @@ export class ContentLocator {
       const { holder, warnings, rules } = content
       return { ...openedAt({ name: holder }, answerOf(content)), isPrivate: urlResolver.isPrivate(source), warnings, rules }
     } catch (error) {
-      return this.#lastOf(source, options, error)
+      return this.#lastOf(source, options, isDeclined ? withDeclined(error) : error)
     }
   }
 
@@ -217,11 +232,9 @@ export class ContentLocator {
     return { name: provider.name, state: isReading ? 'reading' : 'whole', stillMs: { reading: 0, whole: PROBE_EVERY_MS }, ask }
   }
 
-  /** Opens a URL at another node. Undefined if that owner is too old for it, or does not read it for this node. */
-  async #openAt(owner: Member, source: UrlSource, options: UrlOptions): Promise<Opened | undefined> {
+  /** The content that another node has opened for a URL. Undefined if that owner is too old for it. */
+  async #openAt(owner: Member, source: UrlSource, answer: OpenResult): Promise<Opened | undefined> {
     const { calls, publisher } = this.#parts
-    const answer = await this.#askOwner(owner, source, options)
-    if (answer === null) return undefined
     const { holder = owner.name, contentId = '', ticket, rules, warnings } = answer
     // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
     if (rules === undefined && (await this.#parts.listings.needsRules(source.url))) return undefined
@@ -256,6 +269,7 @@ export class ContentLocator {
       url,
       ...(Object.keys(headers).length > 0 ? { headers } : {}),
       key,
+      ...(options.signUrl && { signed: options.signUrl(url) }),
       ...(options.isFresh ? { fresh: true } : {}),
       ...(options.mayBeStale ? { staleIfError: true } : {}),
       ...(options.isForDelivery === true && { isForDelivery: true }),
@@ -303,25 +317,28 @@ export class ContentLocator {
 
   /** Answers null for a URL that this node does not read for the caller. The caller then asks the next owner, or reads the URL itself. */
   async #serveUrl(url: string, params: OpenParams, from: { name: string; hasSeedRole: boolean | undefined }): Promise<OpenResult | null> {
-    const { calls, isSecured } = this.#parts
+    const { calls, memberReads } = this.#parts
     if (calls.self.isSenderOnly === true) return null
+    if (memberReads === undefined || from.hasSeedRole === true) return this.#readFor(from.name, url, params)
+    if (!calls.self.isSeed) return null
     // If this node is bound to loopback, every caller comes from this machine.
-    if (!isSecured || from.hasSeedRole === true || isLoopback(calls.self.address)) return this.#readFor(from.name, url, params, false)
+    if (isLoopback(calls.self.address)) return this.#readFor(from.name, url, params)
     if (namesLoopback(url)) return null
-    return this.#readFor(from.name, url, params, true).catch((error: unknown) => {
-      if (isPolycastError(error, 'source-refused') && leadsToLoopback(String(error.params['address']))) return null
+    const memberSources = memberReads.isOfToken(url, from.name, params.signed) ? '*' : memberReads.sources()
+    return this.#readFor(from.name, url, params, memberSources).catch((error: unknown) => {
+      if (isPolycastError(error, 'source-refused')) return null
       throw error
     })
   }
 
-  async #readFor(caller: string, url: string, params: OpenParams, refusesLoopback: boolean): Promise<OpenResult> {
+  async #readFor(caller: string, url: string, params: OpenParams, memberSources?: string): Promise<OpenResult> {
     const { urlResolver, time } = this.#parts
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
     if (findKind(url) === undefined)
       throw unsupported(`${SEED_FETCHES} ${SCHEMES.slice(0, -1).join(':, ')}: and ${SCHEMES.at(-1)}: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
-    const filter = refusesLoopback && { refusesLoopback }
+    const filter = memberSources !== undefined && { memberSources }
     const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key, ...filter }
     const content = await urlResolver.publish(
       source,
@@ -366,6 +383,14 @@ export class ContentLocator {
     if (running !== undefined && closing.aborted) throw fail('shutting-down', {})
     return { state: running === undefined ? 'unknown' : 'running' }
   }
+}
+
+/** Adds to the error of a source why this node had to read it itself. */
+function withDeclined(error: unknown): unknown {
+  if (!isPolycastError(error, 'source-failed')) return error
+  const { url = '', reason = '' } = error.params
+  const why = 'No seed reads it for this machine: its address is internal, and their option member-sources does not list it'
+  return fail('source-failed', { ...error.params, url, reason: `${reason}. ${why}` }, error)
 }
 
 function namesLoopback(url: string): boolean {

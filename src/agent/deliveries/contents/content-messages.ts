@@ -33,6 +33,8 @@ const openParams = z.object({
   avoid: z.exactOptional(z.array(nodeName).max(MAX_AVOIDED)),
   /** The caller passes a prefix's rules on to the receivers. Version 0.2 would drop them. */
   takesRules: z.exactOptional(z.boolean()),
+  /** The signature of the order's token over the URL. See `MemberReads`. */
+  signed: z.exactOptional(z.unknown()),
   id: z.exactOptional(idText),
   /** A seed asks for the id as the owner of a URL whose source has named this content, or as the standby of its delivery. */
   isForSource: z.exactOptional(z.boolean()),

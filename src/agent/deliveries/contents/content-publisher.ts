@@ -105,7 +105,7 @@ export class ContentPublisher {
   async url(source: UrlSource, held?: string, unfinished?: Unfinished, isFresh = false): Promise<Publication | undefined> {
     const listed = await this.#parts.listings.inputOf(source, held, isFresh)
     if (listed === undefined) return undefined
-    const whole = source.refusesLoopback === true ? { ...listed, refusesLoopback: true } : listed
+    const whole = source.memberSources === undefined ? listed : { ...listed, memberSources: source.memberSources }
     const input = unfinished === undefined ? whole : { ...whole, parts: unfinished.parts, partsVersion: unfinished.version }
     return this.#publishIfChanged(input, held, {})
   }

@@ -7,7 +7,7 @@ import { BlobService } from './blobs/blob-service.ts'
 import { ContentPins } from './content-pins.ts'
 import { Listings } from './listings.ts'
 import type { KnownContents } from './known-contents.ts'
-import { ContentLocator, type MayHave } from './content-locator.ts'
+import { ContentLocator, type MayHave, type MemberReads } from './content-locator.ts'
 import { ContentPublisher } from './content-publisher.ts'
 import type { S3Settings } from './s3/s3-settings.ts'
 import { S3Sources } from './s3/s3-sources.ts'
@@ -23,6 +23,8 @@ export interface ContentsOptions {
   readonly known: KnownContents
   /** In a secured cluster: decides which members may fetch a content. */
   readonly mayHave: MayHave | undefined
+  /** In a secured cluster: decides which URLs a seed reads for members. */
+  readonly memberReads?: MemberReads | undefined
   /** The agent's default S3 store and its connection settings. */
   readonly s3: S3Settings | undefined
   /** Without them, updates of files travel as chunks. */
@@ -43,7 +45,7 @@ export class Contents {
   readonly updates: Updates | undefined
   readonly #threads: SharedThreads
 
-  private constructor(node: Node, { known, mayHave, s3: settings, updates }: ContentsOptions, register: BlobRegister) {
+  private constructor(node: Node, { known, mayHave, memberReads, s3: settings, updates }: ContentsOptions, register: BlobRegister) {
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
     const listings = (this.listings = new Listings({ ...node, known, http: settings?.http ?? {}, s3: () => s3.lister() }))
@@ -52,7 +54,7 @@ export class Contents {
     const urlParts = new UrlParts({ ...node, publisher, records: sources })
     const urlResolver = new UrlResolver({ ...node, publisher, listings, known, records: sources, urlParts, mustProve: node.isSecured })
     this.urlResolver = urlResolver
-    const locator = (this.locator = new ContentLocator({ ...node, publisher, listings, urlResolver, transfers, mayHave }))
+    const locator = (this.locator = new ContentLocator({ ...node, publisher, listings, urlResolver, transfers, mayHave, memberReads }))
     const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, listings, transfers }))
     const threads = (this.#threads = new SharedThreads(node.dataDirectory)).load
     this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers, threads })

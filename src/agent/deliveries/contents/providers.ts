@@ -3,7 +3,7 @@ import { allows } from '../../../core/lib/hazards/hazard-table.ts'
 import { fail, withDamage } from '../../base/errors.ts'
 import { refuseOpenFile } from '../../transfer/sources/open-sources.ts'
 import type { Node } from '../../cluster/node/node.ts'
-import { openedHere, renamed, type Opened, type ContentLocator } from './content-locator.ts'
+import { openedHere, renamed, type Opened, type ContentLocator, type SignUrl } from './content-locator.ts'
 import type { PathOptions, ContentPublisher } from './content-publisher.ts'
 import { refuseIncomplete, type Listings } from './listings.ts'
 import type { SourceName, UrlSource } from './source-name.ts'
@@ -24,6 +24,8 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
   readonly isWhole?: boolean
   /** This node hands the ticket on, and need not be among those who may have the content. Holders accept that only from seeds. */
   readonly isForSource?: boolean
+  /** Given if the order has a token. */
+  readonly signUrl?: SignUrl | undefined
   readonly signal: AbortSignal
 }
 
@@ -36,7 +38,7 @@ export async function findProvider(
   source: SourceName,
   options: ProviderOptions,
 ): Promise<Opened & { readonly source?: UrlSource }> {
-  const { avoid = new Set<string>(), signal, choice, placing } = options
+  const { avoid = new Set<string>(), signal, choice, placing, signUrl } = options
   const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
   if (source.kind === 'path') {
     const publication = await publisher.path(source.path, { ...options, isFresh: freshness.isFresh })
@@ -45,7 +47,7 @@ export async function findProvider(
     return openedHere(publication)
   }
   if (source.kind === 'url') {
-    const open = async (source: UrlSource) => ({ ...(await locator.url(source, { ...freshness, avoid, signal })), source })
+    const open = async (source: UrlSource) => ({ ...(await locator.url(source, { ...freshness, avoid, signal, signUrl })), source })
     const lister = await listings.listerOf(source.url)
     if (lister === undefined) return open(source)
     const opened = await lister.open<Opened>(source, {

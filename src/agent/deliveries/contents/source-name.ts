@@ -19,7 +19,7 @@ export type RecordedSource =
   | {
       kind: 'url'
       url: string
-      /** The order had headers or keys. */
+      /** The order had headers, keys or a query, which the record lacks. */
       hasHeaders: boolean
       /** The key of the source, if the order names one. */
       key?: string
@@ -65,12 +65,18 @@ export function keyOf({ url, key }: Pick<UrlSource, 'url' | 'key'>): string {
   return key ?? unsignedUrl(url)
 }
 
+/** Whether a URL has a query, which may hold a token under any name. The query of a listed source holds only Polycast's own settings. */
+export function hasQuery(url: string): boolean {
+  return url.includes('?') && kindOf(url).lister === undefined
+}
+
 /** A source as it may be written down. */
 export function withoutHeaders(source: SourceName): RecordedSource {
   if (source.kind !== 'url') return source
-  const { kind, url, headers, key, hub } = source
+  const { kind, headers, key, hub } = source
+  const url = hasQuery(source.url) ? loggable(source.url) : source.url
   const { credentials, ...s3 } = source.s3 ?? {}
-  const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined
+  const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined || hasQuery(source.url)
   return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }), ...(hub && { hub }) }
 }
 

@@ -113,6 +113,7 @@ export class Deliveries {
   readonly #report: () => void
   readonly #archive: ReleaseArchive
   readonly #node: Node
+  readonly #guard: DeliveriesOptions['guard']
   readonly #gets: Gets
   readonly #rates: SupplyRates
   readonly #transfers: Transfers
@@ -125,6 +126,7 @@ export class Deliveries {
     const destRoots = options.destRoots ?? [join(dataDirectory, 'files')]
     this.#ledger = ledger
     this.#node = node
+    this.#guard = options.guard
     this.#transfers = transfers
     this.payloads = new Payloads({ ...node, publisher, fetcher, callTimeoutMs }, join(dataDirectory, 'payloads'))
     const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, listings })
@@ -252,8 +254,9 @@ export class Deliveries {
   }
 
   /** Brings a content to this node; `ageMs` as for `send`, `isAttended` and errors as for `Gets.get`. */
-  get(order: GetOrder, ageMs?: number, isAttended?: boolean): Get {
-    return this.#gets.get(order, ageMs, isAttended)
+  get(order: GetOrder, ageMs?: number, isAttended?: boolean, signer?: OrderSigner): Get {
+    const guard = this.#guard
+    return this.#gets.get(order, ageMs, isAttended, guard && signer && ((url) => guard.signUrl(url, this.#node.calls.selfName, signer)))
   }
 
   findGet(id: string): Get | undefined {

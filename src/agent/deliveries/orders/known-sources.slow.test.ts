@@ -1,7 +1,7 @@
 /** A source is not read again while members hold its content, even if its URL has a new owner. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
@@ -184,6 +184,21 @@ test('a signed URL is not downloaded again if the source accepts the signature, 
   assert.deepEqual([first!.fetches, second!.fetches, second!.unchanged], [1, 0, 1])
   await assert.rejects(get(bed, 'n3', { source: signed(3) }), failsWith('source-forbidden'))
   await assert.rejects(get(bed, 'n3', { staleIfError: true }), failsWith('source-failed'))
+})
+
+test('the query of a URL reaches no disk, and a member without it does not get the content by its id', async (t) => {
+  const bed = await secured(t)
+  const [bytes, source] = [randomBytes(KIB), `${URL_A}?odd=s3cr3t`]
+  const server = bed.cluster.source(source, bytes)
+  await get(bed, 'n1', { source })
+  assert.equal((await bed.send(STANDBY, { source, selector: 'name=n2' })).state, 'done')
+  assert.equal(server.fetches, 1)
+  await assert.rejects(get(bed, 'n3', { source: idOf(bytes) }), failsWith('content-not-found'))
+  for (const entry of await readdir(bed.directory, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name)
+    // A temporary file may be gone by now.
+    if (entry.isFile()) assert.doesNotMatch(await readFile(path, 'latin1').catch(() => ''), /s3cr3t/, path)
+  }
 })
 
 test('an owner that dies after its reading is replaced before gossip knows, and before a receiver stalls', async (t) => {

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { Contents, type ContentsOptions } from '../contents/contents.ts'
 import { openNode, type Node, type NodeOptions } from '../../cluster/node/node.ts'
 import { Deliveries, type DeliveriesOptions } from './deliveries.ts'
+import { orderSignature } from './delivery-messages.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { mayHaveBy } from './sending/content-access.ts'
 
@@ -19,14 +20,22 @@ export interface NodeServices {
 /** Errors: data-dir-unusable, no-space. */
 export async function openServices(
   given: Omit<NodeOptions, 'timeMark' | 'closing' | 'isSecured'>,
-  options: DeliveriesOptions & Partial<Pick<ContentsOptions, 's3' | 'updates'>>,
+  options: DeliveriesOptions & Partial<Pick<ContentsOptions, 's3' | 'updates'>> & { readonly memberSources?: () => string },
 ): Promise<NodeServices> {
   const closing = new AbortController()
   const ledger = await Ledger.open(join(given.dataDirectory, 'catalog'))
   if (given.isTemporary === true) ledger.skipSyncs()
   const node = await openNode({ ...given, timeMark: ledger.time, closing: closing.signal, isSecured: options.guard !== undefined })
   const mayHave = node.isSecured ? mayHaveBy(ledger, node.calls) : undefined
-  const contents = await Contents.open(node, { known: ledger, mayHave, s3: options.s3, updates: options.updates })
+  const { guard, memberSources: sources = () => '' } = options
+  const memberReads: ContentsOptions['memberReads'] = guard && {
+    sources,
+    isOfToken(url, member, signed) {
+      const signature = orderSignature.safeParse(signed).data
+      return signature !== undefined && guard.isUrlOfToken(url, member, signature)
+    },
+  }
+  const contents = await Contents.open(node, { known: ledger, mayHave, memberReads, s3: options.s3, updates: options.updates })
   const deliveries = await Deliveries.open(node, contents, ledger, options)
   return {
     node,

@@ -28,6 +28,16 @@ export const SOURCE_OPTIONS = {
     summary: 'hosts that are reached without a proxy, instead of those that the environment names',
     doc: 'The hosts that are reached without a proxy, separated by commas: names with their subdomains (example.com), addresses and networks (10.0.0.0/8), or * for all. A port restricts an entry to that port (example.com:8443). Without this option, no_proxy and NO_PROXY of the environment apply. localhost, 127.0.0.1 and ::1 never go through a proxy, unless <-loopback> is in the list.',
   },
+  memberSources: {
+    key: 'member-sources',
+    kind: 'text',
+    default: '',
+    emptyIsNone: true,
+    isLive: true,
+    placeholder: 'HOSTS',
+    summary: 'on a seed of a secured cluster, the internal hosts whose URLs it reads for any member',
+    doc: "A seed reads a URL for a member without a token only if its address is public, or if its host is in this list. The list has the form of no-proxy: files.example.com, 10.1.0.0/16, or * for all. The seed's own S3 store, its HF_ENDPOINT and its upstreams in cache-via-seeds count as listed. Each member reads any other URL itself. So list a server that many members get the same files from, or that they cannot reach. Every member can then read all that the server gives to the seed.",
+  },
   caFile: {
     key: 'ca-file',
     kind: 'path',

@@ -37,7 +37,7 @@ const POLICIES: Readonly<Record<Kind, 'shown' | 'listed' | 'host' | 'commands' |
 }
 
 const SHOWN_TEXTS: ReadonlySet<string> = new Set(
-  'name cluster serf-discover mirror-registry preheat-to no-proxy s3-endpoint s3-region s3-profile'.split(' '),
+  'name cluster serf-discover mirror-registry preheat-to no-proxy member-sources s3-endpoint s3-region s3-profile'.split(' '),
 )
 
 /** YAML, as `polycast agent --print-config` gives it. */

@@ -121,6 +121,19 @@ export class OrderGuard {
     return { ...signOrder(words, terms, signer, this.#options.now()), ...(bridges.length === 0 ? {} : { bridges }) }
   }
 
+  /** Signs for a token that the member `origin` asks a seed to read a URL. */
+  signUrl(url: string, origin: string, signer: Credential): OrderSignature {
+    return this.sign(urlWords(url, origin), { selector: 'all' }, signer)
+  }
+
+  /** Whether a token that may deliver has just signed that `origin` asks for this URL. */
+  isUrlOfToken(url: string, origin: string, signature: OrderSignature): boolean {
+    const certificate = signerOf(urlWords(url, origin), signature)
+    const identity = certificate && this.#peers.examine(certificate, signature.at, bridgesOf(signature))
+    if (identity === undefined || identity instanceof Error) return false
+    return mayOrder(identity) && Math.abs(this.#options.now() - signature.at) <= MAX_COMMAND_AGE_MS
+  }
+
   /** Refuses an order before its source is read, if any receiver would refuse the token. Errors: order-refused, token-limited. */
   checkSigner({ identity }: OrderSigner, receivers: readonly Member[], placing: Placing | undefined, isImage = false): void {
     if (isImage && identity.destinations !== undefined)
@@ -247,6 +260,10 @@ export function checkUpgrader(guard: OrderGuard | undefined, member: string, sig
  */
 function standsUntil({ at, certificate }: OrderSignature): number {
   return Math.max(at + MAX_AGE_MS, Date.parse(new X509Certificate(Buffer.from(certificate, 'base64')).validTo))
+}
+
+function urlWords(url: string, origin: string): OrderWords {
+  return { kind: 'url', id: '', origin, name: url, dest: '', createDirectories: false }
 }
 
 function mayUpgrade(role: Identity['role']): boolean {

@@ -12,7 +12,7 @@ import type { Credential } from './access-token.ts'
 
 /** The signed fields that an order has in any cluster, secured or not. */
 export interface OrderWords {
-  readonly kind: 'delivery' | 'image' | 'command'
+  readonly kind: 'delivery' | 'image' | 'command' | 'url'
   readonly id: string
   /** The node that sends the order to the others. */
   readonly origin: string

@@ -160,7 +160,7 @@ export interface UrlInput {
   readonly headers?: Readonly<Record<string, string>>
   readonly tls?: SourceTls | undefined
   /** See `UrlSource`. */
-  readonly refusesLoopback?: boolean | undefined
+  readonly memberSources?: string | undefined
   /** The `sha256:…`, `sha512:…` or `blake3:…` that the bytes must have. On a mismatch the content is never sealed. */
   readonly digest?: string
   /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AddressRefusedError, allowAllButMetadata, refuseLiteral } from './address-filter.ts'
+import { AddressRefusedError, allowAllButMetadata, allowForMembers, refuseBeforeProxy, refuseLiteral } from './address-filter.ts'
 
 const refused = [
   '169.254.169.254',
@@ -54,3 +54,13 @@ for (const host of [
     assert.throws(() => refuseLiteral(new URL(`http://${host}/`), allowAllButMetadata), AddressRefusedError)
   })
 }
+
+test('a member may name public addresses and listed hosts, but never loopback', async () => {
+  const allows = (address: string, listed = ''): boolean => allowForMembers(new URL('https://files.corp.test/a'), listed)(address)
+  for (const address of ['10.1.2.3', '172.20.0.5', '192.168.1.1', '100.64.0.1', 'fd12::1', '::ffff:10.1.2.3', '64:ff9b::10.1.2.3'])
+    assert.deepEqual([allows(address), allows(address, 'corp.test'), allows(address, 'corp.test:80')], [false, true, false], address)
+  assert.deepEqual([allows('203.0.113.7'), allows('2001:db8:7::1'), allows('10.1.2.3', 'a.test, 10.1.0.0/16')], [true, true, true])
+  for (const address of ['127.0.0.1', '::1', '0.0.0.0', '169.254.1.1']) assert.equal(allows(address, '*'), false, address)
+  for (const host of ['localhost', '10.1.2.3']) await assert.rejects(refuseBeforeProxy(new URL(`http://${host}/`), ''), AddressRefusedError)
+  await refuseBeforeProxy(new URL('http://10.1.2.3/'), '10.0.0.0/8')
+})

@@ -12,7 +12,7 @@ import type { SecureContext } from 'node:tls'
 import { formatAddress } from '../../base/addresses.ts'
 import { dial, dialHost } from '../../base/network/dial.ts'
 import { unlessAborted } from '../../base/waiting.ts'
-import { allowedAddresses, refuseLiteral, type AllowAddress } from './address-filter.ts'
+import { allowedAddresses, allowForMembers, refuseBeforeProxy, refuseLiteral, type AllowAddress } from './address-filter.ts'
 import { ofProxy, toldFailure, TransientError } from './network-failure.ts'
 import { proxyFor, type Proxy, type ProxySettings } from './proxies/proxy.ts'
 import { secure, type SourceTls } from './source-tls.ts'
@@ -22,6 +22,8 @@ import { bareHost, portOf } from './location.ts'
 /** How connections are made. */
 export interface ConnectionOptions {
   readonly allowAddress: AllowAddress
+  /** Replaces `allowAddress` by `allowForMembers` with this list. */
+  readonly memberSources?: string | undefined
   readonly proxies: ProxySettings
   /** Gives the context for checking certificates. Called only when there is one to check. */
   readonly trust: (tls?: SourceTls) => Promise<SecureContext>
@@ -99,17 +101,19 @@ export class Connections {
    * It goes through the proxy of `server`, so that the two connections of FTP take the same way.
    */
   async connect(url: URL, server: URL = url): Promise<Socket> {
-    const { connectTimeoutMs, tls } = this.#options
+    const { connectTimeoutMs, tls, memberSources } = this.#options
+    const allow = memberSources === undefined ? this.#options.allowAddress : allowForMembers(server, memberSources)
     const late = new TransientError(`it could not be connected to within ${connectTimeoutMs / 1000} s`)
     const abort = new AbortController()
     const timer = setTimeout(() => abort.abort(late), connectTimeoutMs)
     const signal = AbortSignal.any([abort.signal, this.#closed.signal])
     try {
       const proxy = proxyFor(server, this.#options.proxies)
+      if (proxy !== undefined && memberSources !== undefined) await unlessAborted(refuseBeforeProxy(server, memberSources), signal)
       // The authorities are loaded before dialling, so that TLS can begin at once.
       // If a proxy closed the connection during a wait for them, that would go unnoticed.
       const authorities = url.protocol === 'https:' ? await this.authorities() : undefined
-      const socket = proxy === undefined ? await this.#dialSource(url, signal) : await this.#dialThrough(proxy, url, signal)
+      const socket = proxy === undefined ? await this.#dialSource(url, allow, signal) : await this.#dialThrough(proxy, url, allow, signal)
       if (authorities === undefined) return socket
       return await secure(socket, bareHost(url.hostname), authorities, signal, tls?.isVerified).catch((error: unknown) => {
         // A certificate that comes through a tunnel may be the proxy's.
@@ -131,14 +135,14 @@ export class Connections {
     return agent
   }
 
-  async #dialSource(url: URL, signal: AbortSignal): Promise<Socket> {
+  async #dialSource(url: URL, allowAddress: AllowAddress, signal: AbortSignal): Promise<Socket> {
     // Name resolution cannot be stopped, so only the wait for it ends.
-    const addresses = await unlessAborted(allowedAddresses(bareHost(url.hostname), this.#options.allowAddress), signal)
+    const addresses = await unlessAborted(allowedAddresses(bareHost(url.hostname), allowAddress), signal)
     return dial(addresses, portOf(url), { signal })
   }
 
-  async #dialThrough(proxy: Proxy, url: URL, signal: AbortSignal): Promise<Socket> {
-    const { allowAddress, trust } = this.#options
+  async #dialThrough(proxy: Proxy, url: URL, allowAddress: AllowAddress, signal: AbortSignal): Promise<Socket> {
+    const { trust } = this.#options
     // Names are usually resolved by the proxy. A refused literal address is not requested from it either.
     refuseLiteral(url, allowAddress)
     const isNameTold = proxy.kind !== 'socks5'

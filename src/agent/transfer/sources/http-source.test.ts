@@ -692,7 +692,7 @@ for (const host of ['127.0.0.1', 'localhost', '0.0.0.0', '[::ffff:127.0.0.1]'])
     const server = await serverFor(t, serve({ bytes: BYTES }))
     const url = server.url(PATH)
     url.hostname = host
-    await rejectsWith(createHttpSource(url, { refusesLoopback: true }).open({ signal: new AbortController().signal }), 'source-refused')
+    await rejectsWith(createHttpSource(url, { memberSources: '*' }).open({ signal: new AbortController().signal }), 'source-refused')
     assert.equal(server.requests.length, 0)
   })
 

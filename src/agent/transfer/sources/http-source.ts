@@ -15,7 +15,7 @@
 import { Blake3Hasher } from '../../base/blake-hash.ts'
 import { onAbort } from '../../base/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
-import { allowAllButMetadata, allowForOthers, type AllowAddress } from './address-filter.ts'
+import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
 import { Connections, refusalOf, type ConnectionOptions } from './connections.ts'
 import { get, targetOf, type HttpAnswer, type HttpClient } from './http-request.ts'
@@ -50,8 +50,8 @@ export interface HttpSourceOptions extends Partial<RetrySettings> {
   readonly headers?: Readonly<Record<string, string>>
   /** Decides which addresses may be connected to. By default all are allowed, except link-local addresses and metadata services. */
   readonly allowAddress?: AllowAddress
-  /** Replaces `allowAddress` by `allowForOthers`. Unlike a function, it can be passed between threads. */
-  readonly refusesLoopback?: boolean | undefined
+  /** Replaces `allowAddress` by `allowForMembers` with this list. Unlike a function, it can be passed between threads. */
+  readonly memberSources?: string | undefined
   /** Certificates in PEM of authorities that are trusted beside those of Node and of this machine. */
   readonly authorities?: readonly string[]
   /** A file with further trusted authorities. */
@@ -77,7 +77,7 @@ export interface HttpSourceOptions extends Partial<RetrySettings> {
 const DEFAULTS = {
   headers: {},
   allowAddress: allowAllButMetadata,
-  refusesLoopback: false,
+  memberSources: undefined,
   authorities: [],
   caFile: '',
   tls: undefined,
@@ -160,7 +160,7 @@ export function clientFor(url: URL, options: HttpSourceOptions, signal: AbortSig
 }
 
 export function withDefaults(options: HttpSourceOptions): Required<HttpSourceOptions> {
-  return { ...DEFAULTS, ...options, ...(options.refusesLoopback === true && { allowAddress: allowForOthers }) }
+  return { ...DEFAULTS, ...options }
 }
 
 /** A part that the caller verifies by the digest of the whole. */

@@ -326,7 +326,7 @@ export const ORDER_ROUTES = [
       refuseIdleFields(request.body)
       const earlier = (): string | undefined => request.parts.deliveries.findGet(request.body.id ?? '')?.info().source
       request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
-      const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start')
+      const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start', request.caller.signer)
       return replyWith(request, get, () => {
         if (get.followers === 0) get.cancel('the client closed the connection')
       })

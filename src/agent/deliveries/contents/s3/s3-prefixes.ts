@@ -46,10 +46,10 @@ export class S3Prefixes {
   }
 
   /** Errors: source-…. */
-  async list(url: string, held: string | undefined, refusesLoopback: boolean = false): Promise<Listed> {
+  async list(url: string, held: string | undefined, memberSources?: string): Promise<Listed> {
     const source = parsePrefixUrl(url)
     const { bucket, prefix, at } = source
-    const listed = await this.#treeOf(source, held, { ...this.#parts.settings?.http, refusesLoopback })
+    const listed = await this.#treeOf(source, held, { ...this.#parts.settings?.http, memberSources })
     const { tree, files, warnings, rules } = listed
     const version = versionOf(unsignedUrl(url), listed)
     if (version === held) return { warnings, rules }

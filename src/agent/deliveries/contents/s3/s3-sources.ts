@@ -28,7 +28,7 @@ export class S3Sources {
     const prefixes = new S3Prefixes(this.#parts, (params) => asker.sign(params))
     return {
       open: (source, order) => asker.open(source, order),
-      list: ({ url, refusesLoopback }, held) => prefixes.list(url, held, refusesLoopback),
+      list: ({ url, memberSources }, held) => prefixes.list(url, held, memberSources),
       needsRules: (url) => prefixes.needsRules(url),
     }
   }

@@ -99,7 +99,6 @@ export class BlobBed {
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
     const locator = new ContentLocator({
-      isSecured: this.#options.isSecured,
       calls,
       clock,
       time,

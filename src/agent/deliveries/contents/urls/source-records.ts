@@ -2,8 +2,8 @@
  * Keeps the last content of a URL as a record on the replicas, so that the next owner of the URL knows it too (docs/specs/17-records.md
  * §6).
  *
- * A record holds no URL and no header. Its subject is a hash of the source's key. Headers may hold a password, so they go through scrypt
- * first.
+ * A record holds no URL and no header. Its subject is a hash of the source's key. Headers and a query may hold a password, so they go
+ * through scrypt first.
  */
 import { hash } from 'node:crypto'
 import { z } from 'zod'
@@ -26,6 +26,8 @@ const sourceRecord = z.object({
   isOpen: z.boolean(),
   /** The rules with which a prefix gave it without a signature. `isOpen` is false then, because version 0.2 would drop them. */
   openWith: z.exactOptional(rules),
+  /** A seed has read the source for a member without a token, so its address is not one that only seeds may name. */
+  isForMembers: z.exactOptional(z.boolean()),
 })
 
 /** The readings of a source that have not come to their end. */
@@ -46,7 +48,7 @@ export interface RecordedSource {
 /** One source as one asker sees it. A server may give other bytes for other headers. */
 export interface SourceIdentity {
   readonly key: string
-  /** The headers as text; empty if there are none. */
+  /** The headers and the query as text; empty if there are none. */
   readonly headers: string
 }
 

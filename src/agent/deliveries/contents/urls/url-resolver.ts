@@ -7,9 +7,9 @@
  * that to a cache, but a user who delivers a new version cannot wait for the old one to expire.
  *
  * An order with other headers may be entitled to other bytes, so it is kept apart. The content of a URL is remembered in two places: on
- * this node (in the ledger, or only in memory if there are headers), and as a record on the replicas (source-records.ts). With that
- * record, a node that never had the content only asks the source whether it has changed, and then names a member that holds it. A reading
- * that has broken off is continued (url-parts.ts).
+ * this node (in the ledger, or only in memory if there are headers or a query), and as a record on the replicas (source-records.ts).
+ * With that record, a node that never had the content only asks the source whether it has changed, and then names a member that holds it.
+ * A reading that has broken off is continued (url-parts.ts).
  *
  * A hub names the hash of each file, and its listing proves a token's access. So orders with different tokens share one reading and one
  * record, and each token is proved at the hub. Only the names on this node stay apart, because they are used while the hub is down.
@@ -29,7 +29,7 @@ import { unsignedUrl } from '../source-key.ts'
 import type { Listings } from '../listings.ts'
 import { withDateBelieved } from '../../../transfer/sources/fixed-dates.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
-import { keyOf, loggable } from '../source-name.ts'
+import { hasQuery, keyOf, loggable } from '../source-name.ts'
 import type { UrlSource } from '../source-name.ts'
 import type { UrlParts } from './url-parts.ts'
 import type { RecordedSource, SourceIdentity, SourceRecord, SourceRecords, Unfinished } from './source-records.ts'
@@ -149,7 +149,7 @@ export class UrlResolver {
 
   /** Whether the content of a source is kept from members that have not shown access to it. */
   isPrivate(source: UrlSource): boolean {
-    return this.#parts.mustProve && !isOpen(source)
+    return this.#parts.mustProve && (!isOpen(source) || hasQuery(source.url))
   }
 
   /** From now on only members that a delivery names, or that have shown access at the source, get this content by its id. */
@@ -176,7 +176,8 @@ export class UrlResolver {
     const record = (await this.#parts.records?.find(this.#identity(source)))?.last
     if (record !== undefined) {
       // A signed URL has the same key as the bare one, which the source may refuse.
-      const last = wasOpen(record) ? await this.#wherever(record, findHolder) : undefined
+      const last =
+        wasOpen(record) && (!isConfined(source) || record.isForMembers === true) ? await this.#wherever(record, findHolder) : undefined
       return last && { ...last, rules: record.openWith }
     }
     const known = this.#parts.mustProve ? undefined : this.#nameOf(key)
@@ -190,7 +191,7 @@ export class UrlResolver {
       share: async (last) => {
         if (last.askedAt < since || (isFresh && !last.isFresh) || (question.isForDelivery && last.mayJoin)) return undefined
         // Only a request under the same filter of addresses says whether the source is allowed.
-        if (source.refusesLoopback !== last.source.refusesLoopback) return undefined
+        if (source.memberSources !== last.source.memberSources) return undefined
         const isSameAsker = last.source.url === source.url && isDeepStrictEqual(last.source.headers, source.headers)
         const mustProve = !isSameAsker && (this.#parts.mustProve || isProvedByListing(source))
         try {
@@ -230,7 +231,11 @@ export class UrlResolver {
     const lease = this.#reads.grant(readKeyOf(question))
     const recorded = this.#parts.records?.find(this.#identity(source), true) ?? Promise.resolve<RecordedSource>({})
     const running = before?.contentId === undefined ? before?.publication : undefined
-    const publication = recorded.then(async (record) => this.#withLeftOut(await this.#ask(question, await running, record), source.url))
+    const isOtherFilter = source.memberSources !== undefined && source.memberSources !== before?.source.memberSources
+    // A reading without a version cannot be checked at the source, so it serves only orders that may read the same addresses.
+    const joined = isOtherFilter ? running?.then((one) => (one.version === undefined ? undefined : one)) : running
+    joined?.catch(() => undefined) // It is awaited once the record is there.
+    const publication = recorded.then(async (record) => this.#withLeftOut(await this.#ask(question, await joined, record), source.url))
     const reading: Reading = {
       source,
       isFresh,
@@ -276,7 +281,8 @@ export class UrlResolver {
     before: SourceRecord | undefined,
   ): Promise<void> {
     const isForAll = isOpen(source) || (before?.contentId === gave.contentId && wasOpen(before))
-    const record = isForAll && rules.length > 0 ? { ...gave, isOpen: false, openWith: rules } : { ...gave, isOpen: isForAll }
+    const openness = isForAll && rules.length > 0 ? { isOpen: false, openWith: rules } : { isOpen: isForAll }
+    const record = { ...gave, ...openness, ...((isConfined(source) || before?.isForMembers === true) && { isForMembers: true }) }
     if (!isDeepStrictEqual(record, before)) await this.#parts.records?.keep(this.#identity(source), record)
   }
 
@@ -375,15 +381,21 @@ export class UrlResolver {
 
   #key(source: UrlSource): string {
     const { key } = this.#identity(source)
-    const headers = textOf(source.headers)
-    return headers === '' ? key : `${PRIVATE}${createHmac('sha256', this.#privateKey).update(headers).digest('hex')} ${key}`
+    const secrets = secretsOf(source)
+    return secrets === '' ? key : `${PRIVATE}${createHmac('sha256', this.#privateKey).update(secrets).digest('hex')} ${key}`
   }
 
   #identity(source: UrlSource): SourceIdentity {
     // A key given by the user counts only together with the host. Otherwise a member could prove access at a server of its own.
     const key = this.#parts.mustProve && source.key !== undefined ? `${new URL(source.url).host} ${source.key}` : keyOf(source)
-    return { key, headers: isProvedByListing(source) ? '' : textOf(source.headers) }
+    return { key, headers: isProvedByListing(source) ? '' : secretsOf(source) }
   }
+}
+
+/** The parts of a source's identity that may be credentials, as text: its headers, and the query of its key. */
+function secretsOf(source: UrlSource): string {
+  const key = keyOf(source)
+  return textOf(source.headers) + (hasQuery(key) ? key : '')
 }
 
 /** Empty if there are no headers. */
@@ -417,14 +429,19 @@ function versioned(publication: Publication, version: string | undefined): Publi
   return { ...publication, version, sealed: publication.sealed.then((sealed) => ({ ...sealed, version })) }
 }
 
-/** Whether a source needs neither headers nor a signature. */
-function isOpen({ url, headers }: UrlSource): boolean {
-  return Object.keys(headers).length === 0 && unsignedUrl(url) === url
+/** Whether a source needs neither headers nor a signature, nor a query that its key lacks. */
+function isOpen({ url, headers, key }: UrlSource): boolean {
+  return Object.keys(headers).length === 0 && unsignedUrl(url) === url && (key === undefined || !hasQuery(url))
+}
+
+/** Whether a member without a token has named the source, and so may not get what only the seed reaches. */
+function isConfined({ memberSources = '*' }: UrlSource): boolean {
+  return memberSources !== '*'
 }
 
 function wasOpen(record: SourceRecord): boolean {
   return record.isOpen || record.openWith !== undefined
 }
 
-/** The prefix of the keys of sources with headers. No URL begins with it, and a key given by a user must not. */
+/** The prefix of the keys of sources with headers or a query. No URL begins with it, and a key given by a user must not. */
 const PRIVATE = '\0'

@@ -19,6 +19,7 @@ import type { YieldWatch, YieldWatches } from '../yield-watches.ts'
 import type { Transfers } from '../../contents/transfers.ts'
 import { digestOfBytes } from '../../contents/digest.ts'
 import type { Digest } from '../../contents/digest.ts'
+import type { SignUrl } from '../../contents/content-locator.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
 import { loggable } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
@@ -61,6 +62,7 @@ export class RunningGet implements Get {
   #lastWork: string | undefined
   /** When it was ordered, by the steady time. */
   readonly #since: number
+  readonly #signUrl: SignUrl | undefined
   #progress: TransferProgress = NO_PROGRESS
   /** Aborts when the content of the last fetch is no longer needed. */
   #keeping = new AbortController()
@@ -71,12 +73,13 @@ export class RunningGet implements Get {
   #last: GetEvent | undefined
   #cancelReason = ''
 
-  constructor(parts: GetParts, record: GetRecord, source: SourceName, digest: Digest | undefined, since: number) {
+  constructor(parts: GetParts, record: GetRecord, source: SourceName, digest: Digest | undefined, since: number, signUrl?: SignUrl) {
     this.#parts = parts
     this.#record = record
     this.#source = source
     this.#digest = digest
     this.#since = since
+    this.#signUrl = signUrl
     this.#throttle = new Throttle(parts.clock, PROGRESS_MS, () => {
       const { totalBytes, savedBytes: _savedBytes, ...progress } = this.#progress
       const { notice } = this.#standstill
@@ -284,6 +287,7 @@ export class RunningGet implements Get {
       allow: this.#record.allow,
       priority: this.#record.priority ?? this.#parts.defaultPriority(),
       since: this.#since,
+      signUrl: this.#signUrl,
       signal: this.#abort.signal,
       keptUntil: this.#keeping.signal,
       onFound: (swarmId) => (this.#foundId = swarmId),

@@ -2,14 +2,15 @@
  * Gets bring a URL or a content id to this node, and optionally to a path outside of the store.
  *
  * A get is recorded when it begins and when it ends, so it resumes after a crash with the chunks that the store has. Two kinds do not
- * resume. One needs headers, which are never written to disk. The other had a waiting client, which has seen it fail and may have put
- * something else at the output path.
+ * resume. One needs headers or a query, which are never written to disk. The other had a waiting client, which has seen it fail and may
+ * have put something else at the output path.
  */
 import { isAbsolute, resolve } from 'node:path'
 import { limitFor } from '../../../../core/lib/priority.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import type { GetInfo } from '../delivery-info.ts'
+import type { SignUrl } from '../../contents/content-locator.ts'
 import { parseDigest } from '../../contents/digest.ts'
 import type { Digest } from '../../contents/digest.ts'
 import type { GetRecord } from '../ledger/ledger-records.ts'
@@ -39,7 +40,7 @@ export class Gets {
    * client. The same id again joins the get, or restarts one that a restart of the agent has ended.
    * Throws usage, source-unsupported, bad-request and shutting-down at once. All later errors come through `done`.
    */
-  get(order: GetOrder, ageMs: number = 0, isAttended: boolean = false): Get {
+  get(order: GetOrder, ageMs: number = 0, isAttended: boolean = false, signUrl?: SignUrl): Get {
     if (this.#isClosed) throw fail('shutting-down', {})
     const known = order.id === undefined ? undefined : this.find(order.id)
     if (known !== undefined && known.info().error?.code !== 'shutting-down') {
@@ -66,7 +67,7 @@ export class Gets {
       createdAt: this.#parts.clock.now(),
     }
     this.#note(this.#parts.ledger.record({ t: 'get', get: record }))
-    return this.#start(record, source, digest, ageMs)
+    return this.#start(record, source, digest, ageMs, signUrl)
   }
 
   find(id: string): Get | undefined {
@@ -119,8 +120,8 @@ export class Gets {
     await Promise.allSettled(running.map((get) => get.done))
   }
 
-  #start(record: GetRecord, source: SourceName, digest: Digest | undefined, ageMs: number = 0): RunningGet {
-    const get = new RunningGet(this.#parts, record, source, digest, this.#parts.time.now() - ageMs)
+  #start(record: GetRecord, source: SourceName, digest: Digest | undefined, ageMs: number = 0, signUrl?: SignUrl): RunningGet {
+    const get = new RunningGet(this.#parts, record, source, digest, this.#parts.time.now() - ageMs, signUrl)
     this.#running.set(record.id, get)
     get.done
       .then(
@@ -152,7 +153,7 @@ function whyNotResumed({ source, output, isAttended }: GetRecord): PolycastError
   // Earlier versions did not record whether a client waits. Their gets with an output are not resumed, since the client may have given up.
   if (isAttended ?? output !== undefined) return fail('shutting-down', {})
   if (source.kind !== 'url' || !source.hasHeaders) return undefined
-  return fail('cancelled', { reason: 'the agent was restarted, and the headers for the source are never written to its disk' })
+  return fail('cancelled', { reason: 'the agent was restarted, and the headers and the query of the source are never written to its disk' })
 }
 
 function endedGet(record: GetRecord): Get {

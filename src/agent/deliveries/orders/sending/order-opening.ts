@@ -46,7 +46,7 @@ export type OpenSource = (order: OrderRecord, signal: AbortSignal, given?: Unrec
 export async function openSource(parts: OpeningParts, order: OrderRecord, signal: AbortSignal, given?: Unrecorded): Promise<Supply> {
   const { calls, ticketSupplier, guard } = parts
   const { isNamed, ...freshness } = order.opening!
-  const source = given?.source ?? sourceOf(order)
+  const [source, signer] = [given?.source ?? sourceOf(order), given?.signer]
   // A standby cannot open a path source, because the same path on its machine is a different file.
   if (source.kind === 'path' && !isOwn(order, calls.selfName))
     throw fail('content-not-found', { id: source.path, where: `anywhere but on ${order.lead?.origin}, which is gone` })
@@ -64,6 +64,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     isKept: given?.isKept === true && !isDryRun,
     // An undo may bring an earlier release to members that no longer have its folder.
     isReplaceable: order.steps?.isRelease !== true,
+    signUrl: guard && signer && ((url) => guard.signUrl(url, calls.selfName, signer)),
     signal,
   })
   const supply = isDryRun ? await (await import('./dry-run.ts')).fingerprintSupply(parts, opened, signal) : opened
@@ -71,8 +72,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const whole = { ...order, ...terms }
   const isMoved = wantedPath(whole) !== wantedPath(order)
   if (isMoved && order.replaces !== undefined) terms.replaces = await parts.standingLike(whole)
-  if (guard !== undefined && given?.signer !== undefined)
-    terms.signed = guard.sign(wordsOf(whole, calls.selfName), termsOf(whole), given.signer)
+  if (guard !== undefined && signer !== undefined) terms.signed = guard.sign(wordsOf(whole, calls.selfName), termsOf(whole), signer)
   if (given !== undefined) return { ...supply, terms }
   // The last coordinator may have made offers just before it was lost, so the source counts as read again.
   if (order.signed === undefined) return { ...supply, terms, isAnew: true }

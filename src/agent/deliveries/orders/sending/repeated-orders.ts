@@ -82,8 +82,8 @@ export function isSameTarget(info: DeliveryInfo, given: SendOrder): boolean {
   if ((order.asImage === undefined) !== (info.images === undefined)) return false
   const asked = [source, order.selector, orderedDest(order), isDryRun, order.release === true && !isDryRun, order.hook, isStanding]
   const known = [
-    // Other nodes of a secured cluster show a URL without its query.
-    info.source === loggable(source) ? source : info.source,
+    // The key of an object may have a question mark too, and other nodes of a secured cluster show it only up to there.
+    info.source === loggable(source) || loggable(info.source) === source ? source : info.source,
     info.selector,
     info.dest,
     info.isDryRun === true,

@@ -155,10 +155,10 @@ export function readingAgain(order: OrderRecord): ReadingAgain {
   return { orderedAt: order.createdAt, deadline: givenAtOf(order) + (order.timeoutMs || Infinity) }
 }
 
-/** The source of an order that this process did not take. Errors: cancelled, if the source needs headers. */
+/** The source of an order that this process did not take. Errors: cancelled, if the source needs headers or a query. */
 export function sourceOf({ source, contentId }: OrderRecord): SourceName {
   if (source.kind !== 'url') return source
   if (!source.hasHeaders) return { ...source, headers: {} }
   if (contentId !== undefined) return { kind: 'id', id: contentId }
-  throw fail('cancelled', { reason: 'the agent was restarted, and the headers for the source are never written to its disk' })
+  throw fail('cancelled', { reason: 'the agent was restarted, and the headers and the query of the source are never written to its disk' })
 }

@@ -110,7 +110,7 @@ class UrlOpening {
       onRetry: () => host.counts['source.retries']++,
       headers: input.headers ?? {},
       tls: input.tls,
-      refusesLoopback: input.refusesLoopback,
+      memberSources: input.memberSources,
     }
     this.#firstSignal = AbortSignal.any([order.signal, this.#first.signal])
   }
@@ -313,7 +313,7 @@ class UrlOpening {
   #download(plan: DownloadPlan): DownloadedBytes {
     const { settings } = this.#host
     const options = {
-      settings: { ...settings, tls: this.#input.tls, refusesLoopback: this.#input.refusesLoopback },
+      settings: { ...settings, tls: this.#input.tls, memberSources: this.#input.memberSources },
       retrying: withDefaults(this.#http),
       maxConnections: settings.maxConnections,
       limit: this.#limit,

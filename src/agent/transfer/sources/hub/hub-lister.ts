@@ -24,9 +24,9 @@ export function hubLister({ http, closing, log }: ListerHost): Lister {
       return openAtOwner({ kind: 'url', url, headers }, hubNameOf(location))
     },
 
-    async list({ url, headers, refusesLoopback }, held, isFresh) {
+    async list({ url, headers, memberSources }, held, isFresh) {
       const source = parseHubUrl(url)
-      const api = new HubApi(source, { ...http, headers, refusesLoopback }, closing)
+      const api = new HubApi(source, { ...http, headers, memberSources }, closing)
       const listed = await listHub(api, source).finally(() => api.close())
       const { commit, tree, files, warnings, rules } = listed
       const version = versionOf(source, listed)

@@ -17,8 +17,8 @@ export interface UrlSource {
   readonly s3?: S3Access
   /** For an `hf://` URL: the order's settings. Its token is among the headers. */
   readonly hub?: Omit<HubAccess, 'token'>
-  /** Another machine has named the source, so neither it nor a redirect may lead to this machine's loopback. */
-  readonly refusesLoopback?: boolean | undefined
+  /** A member has named the source, so it and its redirects may lead only to public addresses and to the hosts of this list. */
+  readonly memberSources?: string | undefined
 }
 
 /** The fields that an order gives beside its URL. */

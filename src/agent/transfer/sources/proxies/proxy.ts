@@ -9,8 +9,8 @@
  *   `<-loopback>`, as in Chromium. Other addresses of 127.0.0.0/8 were set up on purpose and follow the normal rules.
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
-import { BlockList, isIP } from 'node:net'
 import { fail } from '../../../base/errors.ts'
+import { isListed } from '../host-list.ts'
 import { ofProxy } from '../network-failure.ts'
 import { bareHost, decodePercent, portOf } from '../location.ts'
 
@@ -110,34 +110,9 @@ export function parseProxy(text: string): Proxy | string {
 /** Whether a URL is asked directly by the rules of `no_proxy`. */
 function isException(url: URL, exceptions: string): boolean {
   const host = bareHost(url.hostname).replace(/\.$/, '')
-  const port = String(portOf(url))
-  const entries = exceptions.toLowerCase().split(/[\s,]+/)
-  if (isThisMachine(host) && !entries.includes('<-loopback>')) return true
-  return entries.some((entry) => {
-    const groups = /^(?<name>\[[^\]]+\]|[^:]+):(?<port>\d+)$/.exec(entry)?.groups
-    if (groups !== undefined && groups['port'] !== port) return false
-    return isMeant(host, bareHost(groups?.['name'] ?? entry))
-  })
+  return (isThisMachine(host) && !exceptions.toLowerCase().includes('<-loopback>')) || isListed(host, portOf(url), exceptions)
 }
 
 function isThisMachine(host: string): boolean {
   return host === '127.0.0.1' || host === '::1' || host === 'localhost' || host.endsWith('.localhost')
-}
-
-/** Whether an entry matches a host. An address matches itself or its network. A name matches itself or a parent domain. */
-function isMeant(host: string, entry: string): boolean {
-  if (entry === '*') return true
-  const family = isIP(host)
-  if (family === 0) {
-    const domain = entry.replace(/^\*?\./, '').replace(/\.$/, '')
-    return domain !== '' && (host === domain || host.endsWith(`.${domain}`))
-  }
-  const groups = /^(?<network>[^/]+)(?:\/(?<bits>\d{1,3}))?$/.exec(entry)?.groups
-  if (groups === undefined || isIP(groups['network']!) !== family) return false
-  const most = family === 4 ? 32 : 128
-  const bits = Number(groups['bits'] ?? most)
-  if (bits > most) return false
-  const network = new BlockList()
-  network.addSubnet(groups['network']!, bits, family === 4 ? 'ipv4' : 'ipv6')
-  return network.check(host, family === 4 ? 'ipv4' : 'ipv6')
 }

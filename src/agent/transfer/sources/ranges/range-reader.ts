@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events'
 import { asPolycastError } from '../../../base/errors.ts'
 import { onAbort } from '../../../base/waiting.ts'
-import { allowAllButMetadata, allowForOthers } from '../address-filter.ts'
+import { allowAllButMetadata } from '../address-filter.ts'
 import { trustedAuthorities } from '../authorities.ts'
 import { wayThrough, type ConnectionOptions } from '../connections.ts'
 import type { SourceTls } from '../source-tls.ts'
@@ -26,7 +26,7 @@ export interface RangeSettings {
   readonly proxies: ProxySettings
   readonly authorities?: readonly string[]
   readonly tls?: SourceTls | undefined
-  readonly refusesLoopback?: boolean | undefined
+  readonly memberSources?: string | undefined
 }
 
 export interface RangeRequest {
@@ -224,7 +224,7 @@ class RangeAttempt {
 }
 
 function connectionOptions(settings: RangeSettings): ConnectionOptions {
-  const { connectTimeoutMs, proxies, caFile, tls, authorities: given = [], refusesLoopback = false } = settings
+  const { connectTimeoutMs, proxies, caFile, tls, authorities: given = [], memberSources } = settings
   const trust: ConnectionOptions['trust'] = (own) => trustedAuthorities({ given, caFile, tls: own, environment: process.env })
-  return { allowAddress: refusesLoopback ? allowForOthers : allowAllButMetadata, proxies, trust, tls, connectTimeoutMs }
+  return { allowAddress: allowAllButMetadata, memberSources, proxies, trust, tls, connectTimeoutMs }
 }

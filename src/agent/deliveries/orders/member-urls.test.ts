@@ -1,8 +1,10 @@
-/** A seed reads no URL on its own loopback for a member. The member reads such a URL itself. */
+/** A seed reads no internal address for a member without a token. The member reads such a URL itself. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
+import { identityOf } from '../../base/certificates/peer-check.ts'
 import { fail } from '../../base/errors.ts'
 import type { Member } from '../../cluster/membership/member.ts'
+import { readAccessToken } from '../../security/access/access-token.ts'
 import { OrderGuard } from '../../security/access/order-guard.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
 import { Bed } from './testing/test-bed.ts'
@@ -10,7 +12,7 @@ import { Bed } from './testing/test-bed.ts'
 const URL_A = 'http://intranet.test/page'
 
 /** Lets a member get a URL. Returns the inputs that the seed and the member have tried to read. */
-async function readings(t: TestContext, url: string, failureAtSeed?: Error): Promise<string[]> {
+async function readings(t: TestContext, url: string, failureAtSeed?: Error, tokenRole?: 'deliver' | 'read'): Promise<string[]> {
   const bed = await Bed.open(t, [])
   const [trust, tried] = [new TrustFixture(bed.clock.now()), [] as string[]]
   bed.cluster.members.set('seed', { name: 'seed', address: '10.0.0.1', incarnation: 0 } as Member)
@@ -22,16 +24,18 @@ async function readings(t: TestContext, url: string, failureAtSeed?: Error): Pro
     const node = bed.node(role)
     const publish = node.publish.bind(node)
     node.publish = (input, options) => {
-      tried.push(`${role}${'refusesLoopback' in input ? ' without loopback' : ''}`)
+      tried.push(`${role}${'memberSources' in input ? ` with the list "${input.memberSources}"` : ''}`)
       return role === 'seed' && failureAtSeed !== undefined ? Promise.reject(failureAtSeed) : publish(input, options)
     }
   }
-  await bed.of('node').get({ source: url }).done
+  const token = tokenRole && readAccessToken(trust.token({ name: 'ci', role: tokenRole }))
+  const signer = token && { ...token, identity: identityOf(token.certificate)! }
+  await bed.of('node').get({ source: url }, 0, false, signer).done
   return tried
 }
 
-test("a seed reads a member's URL under the filter that refuses loopback", async (t) => {
-  assert.deepEqual(await readings(t, URL_A), ['seed without loopback'])
+test("a seed reads a member's URL only at public addresses", async (t) => {
+  assert.deepEqual(await readings(t, URL_A), ['seed with the list ""'])
 })
 
 for (const host of ['127.0.0.1:8080', 'localhost', '[::1]', '0.0.0.0'])
@@ -39,7 +43,12 @@ for (const host of ['127.0.0.1:8080', 'localhost', '[::1]', '0.0.0.0'])
     assert.deepEqual(await readings(t, `http://${host}/page`), ['node'])
   })
 
-test('a member reads a URL itself if it leads to loopback at the seed', async (t) => {
-  const refusal = fail('source-refused', { url: URL_A, address: '127.0.1.1' })
-  assert.deepEqual(await readings(t, URL_A, refusal), ['seed without loopback', 'node'])
+test('a member reads a URL itself if it leads to an internal address at the seed', async (t) => {
+  const refusal = fail('source-refused', { url: URL_A, address: '10.1.2.3' })
+  assert.deepEqual(await readings(t, URL_A, refusal), ['seed with the list ""', 'node'])
+})
+
+test('a token that may deliver lets the seed read any host, and another token does not', async (t) => {
+  assert.deepEqual(await readings(t, URL_A, undefined, 'deliver'), ['seed with the list "*"'])
+  assert.deepEqual(await readings(t, URL_A, undefined, 'read'), ['seed with the list ""'])
 })
