@@ -20,7 +20,7 @@ export function addGet(program: Command): void {
     .option('--source-key <key>', KEY_HELP)
     .option('--stale-if-error', STALE_HELP)
     .option('--no-stale-if-error', NO_STALE_HELP)
-    .addOption(allowFlag(['source-empty', 'source-incomplete', 'link-dangles', 'access-lost', 'disk-not-mounted']))
+    .addOption(allowFlag(['source-empty', 'source-incomplete', 'link-dangles', 'access-lost', 'more-readable', 'disk-not-mounted']))
     .option('--include <pattern>', 'for hf://OWNER/NAME: take only files that match, as with hf download; may be repeated', collect)
     .option('--exclude <pattern>', 'for hf://OWNER/NAME: leave out files that match; may be repeated', collect)
     .action(withAgent(async () => (await import('./get.ts')).get, 'handle'))

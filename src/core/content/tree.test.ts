@@ -126,20 +126,25 @@ test('a directory may be empty, and so may a tree', () => {
   assert.deepEqual(decodeTree(encodeTree([directory('a')])), [directory('a')])
 })
 
-test('set-uid, set-gid and sticky bits are not carried', () => {
+test('of the special bits only the sticky bit of a directory is carried', () => {
   const decoded = valid(
     decodeTree(
       encodeTree([
-        { ...file('a'), mode: 0o6755 },
-        { ...directory('b'), mode: 0o1777 },
+        { ...file('a'), mode: 0o7755 },
+        { ...directory('b'), mode: 0o3777 },
       ]),
     ),
   )
   assert.deepEqual(
     decoded.map(({ mode }) => mode),
-    [0o755, 0o777],
+    [0o755, 0o1777],
   )
-  assertRefused(decodeTree(forged([{ ...file('a'), mode: 0o4755 }])), 'disconnect', /mode beyond 0777/)
+  for (const entry of [
+    { ...file('a'), mode: 0o4755 },
+    { ...file('a'), mode: 0o1644 },
+    { ...directory('a'), mode: 0o2755 },
+  ])
+    assertRefused(decodeTree(forged([entry])), 'disconnect', /mode beyond 0777/)
 })
 
 test('every path that could leave the destination or hit another entry is refused, and not encoded (§6.2)', () => {

@@ -4,7 +4,7 @@
  *
  *   tree  = "PCT" 1, count varint, count × entry
  *   entry = kind u8 (0 file, 1 directory, 2 symbolic link; 4 more with a time, 8 with one before 1970),
- *           path lengthBytes, mode varint (≤ 0o777),
+ *           path lengthBytes, mode varint (≤ 0o777, and ≤ 0o1777 for a directory),
  *           file: bytes varint | symbolic link: target lengthBytes,
  *           with a time: modifiedAtUs varint, without its sign
  *
@@ -29,7 +29,7 @@ export interface TreeEntry {
   kind: 'file' | 'directory' | 'symlink'
   /** Relative to the delivered directory, with '/' between names. Bytes that are not UTF-8 appear as lone surrogates. */
   path: string
-  /** Permission bits, 0 to 0o777; 0o777 for a symbolic link. */
+  /** Permission bits, 0 to 0o777; 0o777 for a symbolic link. A directory may have the sticky bit too. */
   mode: number
   /** Length of a file; 0 for the others. */
   bytes: number
@@ -233,11 +233,16 @@ export function treeProblem(entries: readonly TreeEntry[]): string | undefined {
   return typeof tree === 'string' ? tree : undefined
 }
 
-/** Encodes entries given in any order. A `treeProblem` in them is a bug. Set-uid, set-gid and sticky bits are dropped. */
+/** Encodes entries given in any order. A `treeProblem` in them is a bug. Bits that a tree does not carry are dropped. */
 export function encodeTree(entries: readonly TreeEntry[]): Uint8Array {
-  const tree = tryEncodeTree(entries.map((entry) => ((entry.mode & 0o777) === entry.mode ? entry : { ...entry, mode: entry.mode & 0o777 })))
+  const tree = tryEncodeTree(entries.map((entry) => ({ ...entry, mode: entry.mode & carriedBits(entry.kind) })))
   assert(typeof tree !== 'string', `a tree to encode: ${typeof tree === 'string' ? tree : ''}`)
   return tree
+}
+
+/** The bits of a mode that a tree carries. Without its sticky bit, a directory would let each writer remove the files of all others. */
+export function carriedBits(kind: TreeEntry['kind']): number {
+  return kind === 'directory' ? 0o1777 : 0o777
 }
 
 /** Encodes entries given in any order, or gives their `treeProblem`. */
@@ -363,7 +368,7 @@ function placeProblem(order: number, hasParent: boolean): string | undefined {
   return hasParent ? undefined : 'is in something that is not listed as a directory'
 }
 
-function entryProblem({ path, mode, target }: Fields): string | undefined {
+function entryProblem({ kind, path, mode, target }: Fields): string | undefined {
   if (path.length === 0) return 'is an empty path'
   if (path[0] === SLASH) return 'is an absolute path'
   for (let at = 0, start = 0; at <= path.length; at++) {
@@ -375,7 +380,7 @@ function entryProblem({ path, mode, target }: Fields): string | undefined {
     if (length > MAX_NAME_BYTES) return `has a name of more than ${MAX_NAME_BYTES} bytes`
     start = at + 1
   }
-  if (mode > 0o777) return BAD_MODE
+  if (mode > carriedBits(kind)) return BAD_MODE
   return target !== undefined && (target.length === 0 || target.includes(0)) ? BAD_TARGET : undefined
 }
 

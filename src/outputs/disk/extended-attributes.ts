@@ -13,6 +13,8 @@ interface Calls {
    */
   readonly list: (path: Uint8Array, names: Uint8Array | null, room: number) => number
   readonly get: (path: Uint8Array, name: Uint8Array, value: Uint8Array | null, room: number) => number
+  /** As `get`, but it follows a link. */
+  readonly getBehind: Calls['get']
   readonly set: (fd: number, name: Uint8Array, value: Uint8Array, bytes: number, flags: number) => number
   readonly remove: (fd: number, name: Uint8Array) => number
 }
@@ -20,13 +22,15 @@ interface Calls {
 /** These attributes are hashes of the old file's bytes, so they are not copied. */
 const OF_BYTES = new Set(['security.ima', 'security.evm'])
 const CAPABILITIES = 'security.capability'
+const ACCESS_LIST = 'system.posix_acl_access'
 const DEFAULT_LIST = 'system.posix_acl_default'
 const [ACL_USER_OBJ, ACL_GROUP_OBJ, ACL_MASK, ACL_OTHER] = [0x01, 0x04, 0x10, 0x20]
-const ACCESS_LISTS = ['system.posix_acl_access', DEFAULT_LIST]
+const ACCESS_LISTS = [ACCESS_LIST, DEFAULT_LIST]
 
 const attributeCalls = nativeCalls((program): Calls => ({
   list: program.func('llistxattr', 'int64_t', ['void *', 'void *', 'size_t']) as Calls['list'],
   get: program.func('lgetxattr', 'int64_t', ['void *', 'void *', 'void *', 'size_t']) as Calls['get'],
+  getBehind: program.func('getxattr', 'int64_t', ['void *', 'void *', 'void *', 'size_t']) as Calls['get'],
   set: program.func('fsetxattr', 'int', ['int', 'void *', 'void *', 'size_t', 'int']) as Calls['set'],
   remove: program.func('fremovexattr', 'int', ['int', 'void *']) as Calls['remove'],
 }))
@@ -36,18 +40,27 @@ export function canCopyExtendedAttributes(): boolean {
   return attributeCalls() !== undefined
 }
 
-/**
- * The bits that a directory's default access control list gives to new directories, or undefined if it has no such list. An entry of the
- * list has a tag, permissions and an id, in 2, 2 and 4 bytes (linux/posix_acl_xattr.h).
- */
+/** The bits that a directory's default access control list gives to new directories, or undefined if it has no such list. */
 export function* defaultModeOf(path: string | Buffer): Series<number | undefined> {
-  const [from, key] = [Buffer.concat([Buffer.from(path as string), NUL]), Buffer.from(`${DEFAULT_LIST}\0`)]
+  const bits = yield* bitsByTag(path, DEFAULT_LIST)
+  if (bits === undefined) return undefined
+  return ((bits.get(ACL_USER_OBJ) ?? 0) << 6) | ((bits.get(ACL_MASK) ?? bits.get(ACL_GROUP_OBJ) ?? 0) << 3) | (bits.get(ACL_OTHER) ?? 0)
+}
+
+/** The three bits that an entry's access control list gives to its own group, or undefined if it has no such list. The call blocks. */
+export function groupBitsOf(path: string | Buffer): number | undefined {
+  return runNow(bitsByTag(path, ACCESS_LIST))?.get(ACL_GROUP_OBJ)
+}
+
+/** Reads an access control list. Each of its entries has a tag, permissions and an id, in 2, 2 and 4 bytes (linux/posix_acl_xattr.h). */
+function* bitsByTag(path: string | Buffer, name: string): Series<Map<number, number> | undefined> {
+  const [from, key] = [Buffer.concat([Buffer.from(path as string), NUL]), Buffer.from(`${name}\0`)]
   const calls = attributeCalls()
-  const list = calls && (yield* read((into, room) => nativeCall(calls.get, from, key, into, room)))
+  const list = calls && (yield* read((into, room) => nativeCall(calls.getBehind, from, key, into, room)))
   if (list === undefined || list.length === 0) return undefined
   const bits = new Map<number, number>()
   for (let at = 4; at + 8 <= list.length; at += 8) bits.set(list.readUInt16LE(at), list.readUInt16LE(at + 2))
-  return ((bits.get(ACL_USER_OBJ) ?? 0) << 6) | ((bits.get(ACL_MASK) ?? bits.get(ACL_GROUP_OBJ) ?? 0) << 3) | (bits.get(ACL_OTHER) ?? 0)
+  return bits
 }
 
 /**

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import type { OutputOptions } from '../open-job.ts'
 import { writeOutput } from '../output.ts'
+import { asNobody, NOBODY } from '../testing/as-nobody.ts'
 import { koffi, readableBy } from '../testing/attributes.ts'
 import { previewOf, SampleHost, temporaryDirectory, treeOf, type Files } from '../testing/sample-source.ts'
 import { MIN_BATCH_ENTRIES } from './file-batches.ts'
@@ -71,6 +72,30 @@ test('the result and the dry run list the entries that become readable by more u
     assert.deepEqual((await deliver(version('v2', 0o640, 0o755), { placing })).opened, opened)
     assert.equal((await deliver(version('v3', 0o600, 0o700), { placing })).opened, undefined)
   }
+})
+
+test('a directory closes before its private files come into it', async (context) => {
+  const { site, host, deliver, at } = makeBed(context)
+  await deliver({ 'keys/old': 'v1' })
+  const source = treeOf({ keys: { directory: 0o700 }, 'keys/new': 'v2' })
+  const modes: number[] = []
+  // The source is told of its files when they have their places.
+  const liesIn = async (): Promise<void> => void modes.push(fs.statSync(at('keys')).mode & 0o777)
+  await writeOutput(Object.assign(source, { liesIn }), site, { overwrite: true }, host)
+  assert.deepEqual(modes, [0o700])
+})
+
+test("a private file is not written into another user's file that stays readable", onlyRoot, (context) => {
+  const { root, site, at } = makeBed(context)
+  fs.mkdirSync(site)
+  fs.chownSync(root, NOBODY, NOBODY)
+  fs.writeFileSync(at('key'), 'old')
+  fs.chmodSync(at('key'), 0o666)
+  fs.chmodSync(root, 0o755)
+  const order = { dest: at('key'), records: join(root, 'records'), source: 'secret' }
+  assert.match(String(asNobody({ ...order, placing: { mode: '0600' } }).error), /more-readable.*in-place/)
+  assert.equal(fs.readFileSync(at('key'), 'utf8'), 'old')
+  assert.equal(asNobody(order).error, undefined)
 })
 
 test('a directory that a container has mounted is updated in place instead of being replaced', onlyRoot, async (context) => {

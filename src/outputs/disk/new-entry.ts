@@ -97,7 +97,7 @@ export async function createEntryInPool(
  */
 export async function createParent(parent: Directory, name: string, ordered: OrderedRights, mode: number = 0o755): Promise<void> {
   const rights = rightsFor(ordered, 'directory', mode, undefined)
-  await createEntryInPool(parent.at(name), { kind: 'directory', rights: { ...rights, mode: (rights.mode & 0o777) | 0o700 } }).catch(
+  await createEntryInPool(parent.at(name), { kind: 'directory', rights: { ...rights, mode: (rights.mode & 0o1777) | 0o700 } }).catch(
     (error: unknown) => {
       if (errnoName(error) !== 'EEXIST') throw error
     },

@@ -7,11 +7,11 @@ import { copyExtendedAttributes } from './extended-attributes.ts'
 import { errnoName, notWritable } from '../failures.ts'
 import type { Look } from './look.ts'
 import type { NativePath } from '../native-path.ts'
+import { STICKY } from './permissions.ts'
 import type { Placing } from '../placing.ts'
 import { fsCall, statusIfThere, type Series } from '../mounts/call-series.ts'
 
 const READ = 0o444
-const EXECUTE = 0o111
 /** The set-uid and set-gid bits. */
 const SET_ID = 0o6000
 
@@ -92,7 +92,7 @@ export function rightsFor(
   found: Pick<Look, 'mode' | 'uid' | 'gid'> | undefined,
   delivered?: GivenMode,
 ): Rights {
-  const orderedMode = ordered.mode !== undefined && kind === 'directory' ? enterable(ordered.mode) : ordered.mode
+  const orderedMode = ordered.mode !== undefined && kind === 'directory' ? enterable(ordered.mode) | (mode & STICKY) : ordered.mode
   const isAsGiven = found !== undefined && delivered !== undefined && hasGivenMode(kind, found.mode, delivered)
   const ownMode = orderedMode ?? (isAsGiven ? delivered.ownMode : found?.mode)
   const isOfSource = found === undefined || ownMode === undefined
@@ -112,14 +112,15 @@ export function rightsFor(
 /**
  * The new mode of a file whose mode was chosen on this machine. The source can remove read and write permission, but never add it. It takes
  * away the bits that it has lost since the last delivery. If no earlier delivery is known, a class that may not read at the source loses
- * all its bits. A file that is executable at the source becomes executable for the classes that may read it.
+ * all its bits. A file that is executable at the source becomes executable for the classes that may read it. A directory gets the sticky
+ * bit once its source has it.
  */
 export function keptMode(source: number, found: number, delivered?: number): number {
   const taken = delivered === undefined ? 0o777 & ~source & READ : delivered & ~source
-  const given = (delivered === undefined ? source : source & ~delivered) & EXECUTE
+  const given = source & ~(delivered ?? 0)
   // A class that loses the right to read also loses write and execute. The owner can always still read.
   const mode = found & ~(classBits(taken) | (taken & 0o377))
-  return mode | (given & ((mode & READ) >> 2))
+  return mode | (given & (STICKY | ((mode & READ) >> 2)))
 }
 
 /** Returns all three bits of the group, and of the others, if `taken` includes their read bit. */
@@ -149,7 +150,7 @@ export function* setRights(fd: number, rights: Rights, copyFrom?: NativePath): S
   const model = copyFrom !== undefined && now.isDirectory() ? yield* statusIfThere(copyFrom) : undefined
   const inherited = now.isDirectory() ? Number((model ?? now).mode) & 0o2000 : 0
   const wanted = rights.isUnprivileged ? rights.mode & ~SET_ID : rights.mode
-  const mode = (isOwned ? wanted : hasGroup || rights.isModeOrdered ? rights.mode & 0o777 : withoutGroup(rights.mode)) | inherited
+  const mode = (isOwned ? wanted : hasGroup || rights.isModeOrdered ? rights.mode & ~SET_ID : withoutGroup(rights.mode)) | inherited
   const isAsBefore = uid === now.uid && gid === now.gid && copyFrom === undefined
   if (mode === ((isAsBefore ? now : yield* fsCall('fstat', fd)).mode & 0o7777)) return
   // systemd's RestrictSUIDSGID refuses any chmod with set-uid or set-gid. That would leave the entry private, so the mode is then set
@@ -203,5 +204,5 @@ function* isDone(change: Series, isOrdered: boolean): Series<boolean> {
 
 /** The mode for a file that cannot have its intended group. Its actual group gets only the rights of all other users. */
 function withoutGroup(mode: number): number {
-  return (mode & 0o707) | ((mode & 0o007) << 3)
+  return (mode & 0o1707) | ((mode & 0o007) << 3)
 }

@@ -15,7 +15,7 @@ import { nativePath } from '../native-path.ts'
 import { withInner } from '../phases/inner-steps.ts'
 import { hasChanges, type Plan } from '../phases/plan.ts'
 import { HISTORY, releasesAbove } from '../release-links.ts'
-import type { MachineProbes, PlanFacts, Writer } from './plan-facts.ts'
+import { pathsAbove, type MachineProbes, type PlanFacts, type Writer } from './plan-facts.ts'
 
 export async function factsOf(job: Job, plan: Plan): Promise<PlanFacts> {
   const { placing, attributes, before, rights, isRelease, entries, isListDamaged, otherUsers, keepsNoList, isGet, old } = job
@@ -31,6 +31,8 @@ export async function factsOf(job: Job, plan: Plan): Promise<PlanFacts> {
     inUse: isRelease && job.similar[0] !== undefined ? { path: job.similar[0], isFilled } : undefined,
     writer: thisWriter(),
     machine: probesOf(job),
+    steps: plan.steps,
+    stepsWithInner: () => withInner(job, plan.steps),
     *replacing(kind) {
       for (const step of old === undefined ? plan.steps : withInner(job, plan.steps, kind))
         if (step.action !== 'keep' && step.entry.kind === kind && step.found !== undefined) yield step
@@ -58,6 +60,7 @@ function probesOf(job: Job): MachineProbes {
     },
     isDirectory: async (one) => (await statOf(one))?.isDirectory() === true,
     homeOf: ({ home }) => job.directories.in(home, (directory) => lookAt(directory.at('./'))),
+    directoriesAbove: async () => (await Promise.all(pathsAbove(path).map((one) => lookAt(nativePath(one))))).flatMap((look) => look ?? []),
     async losingCapabilities(programs) {
       const losing: string[] = []
       for (const { home, below, entry } of maySetCapabilities() ? [] : programs)

@@ -1,4 +1,5 @@
 /** The facts that the checks of a plan read. An agent gathers them from its disk (job-facts.ts), and the direct way from a host's shell. */
+import { dirname } from 'node:path/posix'
 import type { HazardRefusal } from '../../core/lib/hazards/hazard-table.ts'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import type { Look } from '../disk/look.ts'
@@ -29,6 +30,9 @@ export interface PlanFacts extends Pick<Terms, 'placing' | 'attributes' | 'befor
   /** Undefined if the writer may give files to any owner and group, as root may. */
   readonly writer: Writer | undefined
   readonly machine: MachineProbes
+  readonly steps: readonly Step[]
+  /** The steps with those below new directories, in the content's order. */
+  stepsWithInner(): Iterable<Step>
   /** The steps that put an entry of this kind in the place of an existing entry. */
   replacing(kind: TreeEntry['kind']): Iterable<Step>
   /** Whether the destination has a file or link at the path of an entry, and whether the last source has written one there. */
@@ -53,6 +57,8 @@ export interface MachineProbes {
   inside(directories: readonly string[]): Promise<{ path: string; isDirectory: boolean }[]>
   /** The directory in which a step's new entry is made. */
   homeOf(step: Step): Promise<Look | undefined>
+  /** The existing directories above the destination, the innermost first. */
+  directoriesAbove(): Promise<Look[]>
   /** The paths of those replaced programs that have capabilities which the writer cannot give to a new file. */
   losingCapabilities(programs: readonly Step[]): Promise<string[]>
   /** The destination of the release that the path belongs to, if there is one. */
@@ -79,6 +85,11 @@ export function wholeSources({ entries, attributes }: Pick<PlanFacts, 'entries' 
 /** The indexes of the files and links at or below an entry. */
 export function* filesOf(entries: Entries, top: number): Generator<number, void> {
   for (let index = top, end = entries.endOf(top); index < end; index++) if (entries.kindAt(index) !== 'directory') yield index
+}
+
+/** The paths above an absolute one, the innermost first. */
+export function pathsAbove(path: string): string[] {
+  return path === '/' ? [] : [dirname(path), ...pathsAbove(dirname(path))]
 }
 
 /** A path for a message, with the number of the others. */

@@ -15,6 +15,7 @@ import { findMisreadSlashes } from './misread-slashes.ts'
 import { andMore, filesOf, isListInDoubt, wholeSources, type PlanCheck, type PlanFacts } from './plan-facts.ts'
 import { findReleaseConflict } from './release-places.ts'
 import { findOtherSource, isSameSource } from './source-lineage.ts'
+import { findWiderAccess } from './wider-access.ts'
 
 /** A plan may meet several hazards. The one that best explains the mistake comes first. */
 const CHECKS: readonly (readonly [Hazard, PlanCheck])[] = [
@@ -28,6 +29,7 @@ const CHECKS: readonly (readonly [Hazard, PlanCheck])[] = [
   ['old-files-stay', findStayingFiles],
   ['link-dangles', findDanglingLinks],
   ['access-lost', findLostAccess],
+  ['more-readable', findWiderAccess],
 ]
 
 /** A build that has failed leaves these files in its folder. */

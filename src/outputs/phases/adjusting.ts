@@ -25,6 +25,16 @@ export function isOpenedUp({ entry, found, rights }: Step): boolean {
   return (rights.mode & ~found.mode & 0o044) !== 0
 }
 
+/**
+ * The mode that an entry needs before new bytes come into it, if it is to become stricter. Its other rights follow when it is complete,
+ * because they may keep the writer out, or open its old bytes.
+ */
+export function closedMode({ action, entry, found, rights }: Step): number | undefined {
+  if (found?.kind !== entry.kind || action !== (entry.kind === 'directory' ? 'keep' : 'fill')) return undefined
+  const mode = found.mode & (rights.mode | 0o7700)
+  return mode === found.mode ? undefined : mode
+}
+
 /** Compares within a millisecond. A time is set as a floating-point number of seconds, and some file systems round it. */
 export function isTime(found: Stamp, modifiedAtUs: number): boolean {
   return Math.abs(modifiedAtUs - Number(found.mtimeNs) / 1000) < 1000

@@ -8,7 +8,7 @@ import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { closing } from '../disk/closing.ts'
 import { Looks } from '../disk/looks.ts'
 import type { OutputLock } from '../locks/output-lock.ts'
-import { isTime, needsChange } from './adjusting.ts'
+import { closedMode, isTime, needsChange } from './adjusting.ts'
 import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
 import { formatLine, lingeringPaths, type DeliveredEntry } from '../delivered.ts'
 import type { Directory, Base } from '../disk/directory.ts'
@@ -38,7 +38,7 @@ import { hasNewIds, idsAfter } from '../hazards/source-lineage.ts'
 import { pooled } from '../mounts/pool-calls.ts'
 import { runInPool } from '../mounts/call-series.ts'
 
-const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
+const { O_RDONLY, O_WRONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */
 const TAKEN: readonly (string | undefined)[] = ['EEXIST', 'ENOTEMPTY', 'ENOTDIR', 'EISDIR']
 const LINES_AT_A_TIME = 512
@@ -99,6 +99,7 @@ export class Commit {
     if (!isGiven) this.#rescued = await rescue(this.#job, { steps: this.#steps, removals: this.#removals })
     await this.#lock.confirm()
     if (!isGiven) await this.#staging.check((warning) => warnings.push(warning))
+    for (const step of this.#steps) if (closedMode(step) !== undefined) await this.#in(step, (directory) => this.#close(directory, step))
     const places = this.#steps.filter(({ action, below }) => action === 'make' && !below.includes('/'))
     for (const { home } of places) this.#homes.add(home)
     await this.#placeAll([...places.filter(({ found }) => found === undefined), ...places.filter(({ found }) => found !== undefined)])
@@ -316,6 +317,15 @@ export class Commit {
     )
   }
 
+  /** Closes a directory before private files come into it, or a file before it is overwritten in place. */
+  async #close(directory: Directory, step: Step): Promise<void> {
+    const opening = this.#openFound(directory, step, step.action === 'fill' ? O_WRONLY : O_RDONLY)
+    await closing(opening, (handle) => handle.chmod(closedMode(step)!)).catch((error: unknown) => {
+      // The plan has refused the entries of other users, unless the order allows that hazard. Some file systems have no modes.
+      if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(errnoName(error) ?? '')) throw error
+    })
+  }
+
   /** Gives a kept entry its intended rights and time. */
   async #adjust(directory: Directory, step: Step): Promise<void> {
     if (!needsChange(this.#job, step)) return
@@ -419,7 +429,7 @@ export class Commit {
     const { kind, hash, target } = record
     const givenMode = this.#unadjusted.get(step) ?? rights.mode
     // Bits that could not be changed are recorded as if the source had not changed them yet, so the next output tries again.
-    const pending = (givenMode ^ rights.mode) & 0o777
+    const pending = (givenMode ^ rights.mode) & 0o1777
     const mode = (record.mode & ~pending) | (givenMode & pending)
     return { kind, mode, stamp, rangeId, checksum, hash, target, mark, givenMode, ownMode: rights.ownMode }
   }

@@ -175,7 +175,7 @@ export function rightsOver(
   const last = delivered && (isDefault ? { mode: delivered.mode } : delivered)
   if (!isWholeSource({ attributes }, path) || kind === 'file') return rightsFor(rights, kind, mode, found, last)
   // The directory of a whole source loses no bits. Sources are often made by `mktemp -d`, and must not close an open directory.
-  const widened = (mode | found.mode) & 0o777
+  const widened = (mode | found.mode) & 0o1777
   return rightsFor(rights, kind, widened, found, { ...last, mode: widened })
 }
 

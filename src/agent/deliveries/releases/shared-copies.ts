@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { hostname } from 'node:os'
-import type { TreeEntry } from '../../../core/content/tree.ts'
+import { carriedBits, type TreeEntry } from '../../../core/content/tree.ts'
 import { closing } from '../../../outputs/disk/closing.ts'
 import { namesIn, readLink, type Directory } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
@@ -63,7 +63,7 @@ async function copyEntry(from: Directory, name: string, to: Directory, newName: 
   const found = await lookAt(from.at(name))
   if (found === undefined || found.kind === 'other') return
   const { kind, uid, gid } = found
-  const [mode, rights] = [found.mode & 0o777, { mode: undefined, uid, gid, umask: 0 }]
+  const [mode, rights] = [found.mode & carriedBits(kind), { mode: undefined, uid, gid, umask: 0 }]
   if (kind === 'symlink') return copy(to, newName, { kind, mode, target: await readLink(from.at(name)) }, rights)
   if (kind === 'file') {
     return closing(pooled.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK), (handle) =>

@@ -180,7 +180,8 @@ async function inSharedParent(
   for (let depth = 0; depth <= names.length; depth++) {
     const below = names.slice(0, depth)
     const found = await lookAt(nativePath(layout.pathOf(join(linkTo(model), ...below))))
-    const own = found?.kind === 'directory' ? { ...rights, uid: found.uid, gid: found.gid, mode: (found.mode & 0o777) | MAY_WRITE } : rights
+    const own =
+      found?.kind === 'directory' ? { ...rights, uid: found.uid, gid: found.gid, mode: (found.mode & 0o1777) | MAY_WRITE } : rights
     await layout.inDirectory(join(SHARED, ...below), own, depth === names.length ? work : () => Promise.resolve())
   }
 }

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { koffi, readableBy } from '../../../outputs/testing/attributes.ts'
+import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 import { sentMode } from './sent-mode.ts'
 
 test('Windows sends directories, scripts and ELF files with 0755, and other files with 0644', (t) => {
@@ -20,7 +22,17 @@ test('Windows sends directories, scripts and ELF files with 0755, and other file
   assert.equal(sentMode(join(folder, 'gone'), 'file', 0o100666, 'win32'), 0o644)
 })
 
-test('other systems send the permissions that they report, without the special bits', () => {
-  assert.equal(sentMode('any', 'file', 0o104666, 'linux'), 0o666)
-  assert.equal(sentMode('any', 'directory', 0o41700, 'darwin'), 0o700)
+test('other systems send the permissions that they report, and of the special bits only the sticky bit of a directory', () => {
+  assert.equal(sentMode('any', 'file', 0o105666, 'linux'), 0o666)
+  assert.equal(sentMode('any', 'directory', 0o43700, 'darwin'), 0o1700)
+})
+
+test('a file whose access control list lets one user read is sent without the bits of the mask', (t) => {
+  const folder = temporaryDirectory(t)
+  const [file, link] = [join(folder, 'key'), join(folder, 'link')]
+  writeFileSync(file, '')
+  symlinkSync(file, link)
+  assert.equal(sentMode(file, 'file', 0o100640), 0o640)
+  if (koffi?.set(file, 'system.posix_acl_access', readableBy(33)) !== true) return t.skip('NOT RUN: no access lists here')
+  for (const path of [file, link]) assert.equal(sentMode(path, 'file', statSync(path).mode), 0o600)
 })

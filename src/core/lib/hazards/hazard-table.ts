@@ -165,6 +165,28 @@ export const HAZARDS = {
       },
     },
   },
+  'more-readable': {
+    check:
+      'More users could read a file than at its source: only its directory keeps it private, and that is more open on the machine. Or it would get the group of all users, or cannot get its bits.',
+    message: 'More users could read {path} than at its source.',
+    advice: 'Nothing was changed there.',
+    allowed: 'lets them read it',
+    details: ['directory', 'mode', 'sourceMode'],
+    variants: {
+      directory: {
+        message: 'More users could read {path} than at its source, because {directory} has the mode {mode}, and its source {sourceMode}.',
+        advice: 'Nothing was changed there. If the files are public, open the source with chmod 755. If not, close that directory first.',
+      },
+      group: {
+        message: 'Only a group may read the source of {path}, and on this machine that would be the group of all users.',
+        advice: 'Nothing was changed there. Name the group that is meant with --group, or give --mode 0600.',
+      },
+      'in-place': {
+        message: 'More users could read {path} than at its source, because it belongs to another user, and would keep its permissions.',
+        advice: 'Nothing was changed there. Deliver as that user or as root, over ssh with --sudo.',
+      },
+    },
+  },
   'disk-not-mounted': {
     check: 'Files would go below a mount point that `/etc/fstab` lists without `noauto`, and nothing is mounted there.',
     message: 'Nothing is mounted at {path}, which /etc/fstab lists. The files would go to the disk above, and a mount would hide them.',

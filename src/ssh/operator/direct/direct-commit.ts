@@ -11,7 +11,7 @@ import { NOT_TO_THEM, notWritable, OutputFailure, overtaken } from '../../../out
 import { isListInDoubt } from '../../../outputs/hazards/plan-facts.ts'
 import { hasNewIds, idsAfter } from '../../../outputs/hazards/source-lineage.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
-import { isGiven, isTime, needsChange } from '../../../outputs/phases/adjusting.ts'
+import { closedMode, isGiven, isTime, needsChange } from '../../../outputs/phases/adjusting.ts'
 import { countSteps } from '../../../outputs/phases/step-counts.ts'
 import type { PlacedFiles } from '../../../outputs/placing.ts'
 import { recordedOf, type DirectPlan } from './direct-plan.ts'
@@ -152,7 +152,12 @@ export class DirectCommit {
       })
     // `mv` notices a missing entry, but not one that is missing from a new directory.
     const inner = made.filter(({ below }) => below.includes('/'))
+    const closing = this.#plan.steps.flatMap((step) => {
+      const mode = closedMode(step)
+      return mode === undefined ? [] : { ...step, rights: { ...step.rights, mode } }
+    })
     return [
+      givingModes(closing, this.#wordOf, this.#plan.destination.user),
       onAll('ls -ldn', inner.map(wordOf), '>/dev/null || exit'),
       givingTimes(untimed, wordOf),
       ...moving(true),

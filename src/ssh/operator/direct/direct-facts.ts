@@ -2,7 +2,7 @@
 import { isOfSource } from '../../../outputs/delivered.ts'
 import { posix } from 'node:path'
 import { MisreadExclusions } from '../../../outputs/hazards/misread-exclusions.ts'
-import type { MachineProbes, PlanFacts } from '../../../outputs/hazards/plan-facts.ts'
+import { pathsAbove, type MachineProbes, type PlanFacts } from '../../../outputs/hazards/plan-facts.ts'
 import { RemovedFiles } from '../../../outputs/path-tally.ts'
 import { HISTORY, releasesAbove } from '../../../outputs/release-links.ts'
 import { hasChanges } from './direct-commit.ts'
@@ -16,7 +16,8 @@ export function directFacts(shell: HostShell, plan: DirectPlan, isCleaning: bool
   const removed = new RemovedFiles(new MisreadExclusions(terms, path))
   for (const one of removals) if (one.found.kind !== 'directory') removed.add(one.path || files.name)
   return {
-    ...{ ...terms, path, removed, absentDisks, isListDamaged },
+    ...{ ...terms, path, removed, absentDisks, isListDamaged, steps },
+    stepsWithInner: () => steps,
     hasChanges: hasChanges(plan),
     otherUsers: record.otherUsers,
     keepsNoList: isCleaning || !record.isWritable,
@@ -45,6 +46,7 @@ function probesOf(shell: HostShell, { destination, files }: DirectPlan): Machine
       return ['other', 'directory'].flatMap((key) => answer.all(key).map((one) => ({ path: one, isDirectory: key === 'directory' })))
     },
     homeOf: async ({ home }) => (home === '' ? way.get(posix.dirname(path)) : files.at(home.slice(files.name.length + 1))),
+    directoriesAbove: async () => pathsAbove(path).flatMap((one) => way.get(one) ?? []),
     losingCapabilities: (programs) => files.findCapable(programs.map(({ entry }) => entry.path)),
     releasesAbove: () => releasesAbove(path, async (one) => way.has(one)),
     hasHistory: async (directory) => way.has(`${directory}/${HISTORY}`),

@@ -227,7 +227,7 @@ function checkFeasible(plan: Omit<DirectPlan, 'race'>): void {
     if (action === 'keep' && !needsChange(terms, step)) continue
     const { uid = user.uid, gid = user.groups[0]! } = terms.rights
     if (!isRoot && (uid !== user.uid || !user.groups.includes(gid))) throw notWritable(files.shown(path), NOT_TO_THEM)
-    if (kind === 'directory' && ((rights.mode & 0o500) !== 0o500 || (rights.isModeOrdered && rights.mode > 0o777)))
+    if (kind === 'directory' && ((rights.mode & 0o500) !== 0o500 || (rights.isModeOrdered && rights.mode > 0o1777)))
       throw needsAgent(path, 'is to get unusual permissions')
     if (action === 'keep') {
       if (!isRoot && found!.uid !== user.uid) throw needsAgent(path, 'belongs to another user')

@@ -17,8 +17,13 @@ import { previewOf, SampleHost, SampleSource, treeOf } from '../../../outputs/te
 import { NeedsAgent } from './needs-agent.ts'
 import { LocalHost, NOBODY, skipWithout } from './testing/local-host.ts'
 
-type Files = Readonly<Record<string, string | { target: string } | { directory: number }>>
-type Wish = Pick<SendOrder, 'placing' | 'allow' | 'exclude'> & { readonly isSeveral?: true; readonly isCleaning?: true }
+type Files = Readonly<Record<string, string | { target: string } | { directory: number } | { mode: number; text: string }>>
+type Wish = Pick<SendOrder, 'placing' | 'allow' | 'exclude'> & {
+  readonly isSeveral?: true
+  readonly isCleaning?: true
+  /** The mode of the source's own directory. */
+  readonly top?: number
+}
 
 const skip = skipWithout('gnu')
 const skipUnlessRoot = skip || (process.getuid!() !== 0 && 'NOT RUN: it needs root')
@@ -47,11 +52,15 @@ class Machine {
     return fs.readdirSync(this.host.at('srv', directory)).toSorted()
   }
 
+  modeOf(path: string): string {
+    return (fs.statSync(this.host.at('srv', path)).mode & 0o7777).toString(8)
+  }
+
   /** Returns `done` or the code of the refusal. A dry run has to say the same, and a refusal has to change nothing. */
   async send(typed: string, files: Files | string, dest: string, wish: Wish = {}): Promise<string> {
     const source = join(this.host.sources, typed.replace(/\/$/, ''))
     fs.rmSync(source, { recursive: true, force: true })
-    lay(dirname(source), { [basename(source)]: typeof files === 'string' ? files : { directory: 0o755 } })
+    lay(dirname(source), { [basename(source)]: typeof files === 'string' ? files : { directory: wish.top ?? 0o755 } })
     if (typeof files !== 'string') lay(source, files)
     const before = this.#state()
     const run = (isDryRun: boolean): Promise<string> =>
@@ -66,7 +75,7 @@ class Machine {
   }
 
   async #run(typed: string, files: Files | string, dest: string, wanted: Wish, isDryRun: boolean): Promise<string> {
-    const { isSeveral, isCleaning = false, ...given } = wanted
+    const { isSeveral, isCleaning = false, top = 0o755, ...given } = wanted
     const { host } = this
     const typedSource = join(host.sources, typed)
     const sources = isSeveral && fs.readdirSync(typedSource)
@@ -77,7 +86,7 @@ class Machine {
       return error?.code ?? 'done'
     }
     const placing = { ...placingWithSource({ source: typedSource, selector: 'all', dest, ...wish }), ...(exclude && { spare: exclude }) }
-    const attributes = { mode: 0o755, modifiedAtMs: 0, ...(isSeveral && { hasSeveralSources: isSeveral }) }
+    const attributes = { mode: top, modifiedAtMs: 0, ...(isSeveral && { hasSeveralSources: isSeveral }) }
     const path = host.at(wantedPath({ dest, name: basename(typed) }))
     const content = typeof files === 'string' ? new SampleSource(Buffer.from(files)) : treeOf(files)
     const [request, agent] = [{ overwrite: true, roots: ['/'], placing, attributes, keepsNoList: isCleaning }, new SampleHost(host.records)]
@@ -100,13 +109,15 @@ function lay(top: string, files: Files): void {
     fs.mkdirSync(dirname(path), { recursive: true })
     if (typeof what === 'string') fs.writeFileSync(path, what)
     else if ('target' in what) fs.symlinkSync(what.target, path)
+    else if ('text' in what) fs.writeFileSync(path, what.text, { mode: what.mode })
     else fs.mkdirSync(path)
+    if (typeof what !== 'string' && 'directory' in what) fs.chmodSync(path, what.directory)
   }
 }
 
-function bothWays(title: string, play: (machine: Machine) => Promise<void>): void {
+function bothWays(title: string, play: (machine: Machine) => Promise<void>, options = { skip }): void {
   for (const isDirect of [false, true])
-    test(`${title}, ${isDirect ? 'on the direct way' : 'with an agent'}`, { skip }, (t) => play(new Machine(t, isDirect)))
+    test(`${title}, ${isDirect ? 'on the direct way' : 'with an agent'}`, options, (t) => play(new Machine(t, isDirect)))
 }
 
 bothWays('an empty source is refused only where it would cost files or bytes', async (web) => {
@@ -119,6 +130,61 @@ bothWays('an empty source is refused only where it would cost files or bytes', a
   assert.deepEqual(web.names('site'), [])
   for (const text of ['', '', 'rows']) assert.equal(await web.send('dump.sql', text, 'dump.sql'), 'done')
   assert.equal(await web.send('dump.sql', '', 'dump.sql'), 'source-empty')
+})
+
+bothWays('files that only their directory keeps private are refused where that directory would stay open', async (web) => {
+  const [closed, secrets] = [{ top: 0o700 }, { 'db.env': 'v1' }]
+  web.has({ open: { directory: 0o755 }, 'site/keys': { directory: 0o755 }, home: { directory: 0o700 }, 'home/app': { directory: 0o755 } })
+  for (const top of [0o700, 0o750]) assert.equal(await web.send('secrets', secrets, 'open', { top }), 'more-readable')
+  assert.match(web.said, /open\/db\.env than at its source, because .*open has the mode 0755, and its source 0750/)
+  const nested = { keys: { directory: 0o700 }, 'keys/new/key': 'v1', index: 'v1' }
+  for (const wish of [{}, { isSeveral: true }] as const) assert.equal(await web.send('dist', nested, 'site', wish), 'more-readable')
+  // The files are private by their own bits, by a directory above the destination, or by a new directory.
+  assert.equal(await web.send('secrets', { key: { mode: 0o600, text: 'v1' } }, 'open', closed), 'done')
+  assert.equal(await web.send('secrets', secrets, 'home/app', closed), 'done')
+  assert.equal(await web.send('secrets', secrets, 'new', closed), 'done')
+  // The machine, the order and the operator can each let more users in. Files that are named one by one go by their own bits.
+  fs.chmodSync(web.host.at('srv/new'), 0o755)
+  assert.equal(await web.send('secrets', { 'db.env': 'v2' }, 'new', closed), 'done')
+  assert.equal(await web.send('secrets', secrets, 'open', { ...closed, placing: { mode: '0644' } }), 'done')
+  assert.equal(await web.send('dist', nested, 'site', { allow: ['more-readable'] }), 'done')
+  assert.equal(await web.send('workspace', { a: 'v1', b: 'v1' }, 'site', { ...closed, isSeveral: true }), 'done')
+  assert.equal(await web.send('dist', SITE, 'www'), 'done')
+  assert.equal(await web.send('dist', { ...SITE, 'db.env': 'v2' }, 'www', closed), 'more-readable')
+})
+
+bothWays(
+  'a file that only a group may read is refused where it would get the group of all users',
+  async (web) => {
+    const files = { key: { mode: 0o640, text: 'v1' } }
+    for (const gid of [100, 4711]) {
+      web.has({ [gid]: { directory: 0o755 } })
+      fs.chownSync(web.host.at(`srv/${gid}`), 0, gid)
+      fs.chmodSync(web.host.at(`srv/${gid}`), 0o2755)
+      for (const dest of [`${gid}/new`, `${gid}`]) assert.equal(await web.send('tls', files, dest), gid === 100 ? 'more-readable' : 'done')
+    }
+    assert.equal(await web.send('tls', files, '100', { placing: { group: '100' } }), 'done')
+  },
+  { skip: skipUnlessRoot },
+)
+
+bothWays('a directory keeps its sticky bit, also with --mode and where an earlier delivery lacked it', async (web) => {
+  const spool = (directory: number): Files => ({ spool: { directory }, index: 'v1' })
+  assert.equal(await web.send('app', spool(0o1777), 'new', { top: 0o1775 }), 'done')
+  assert.equal(await web.send('app', spool(0o1777), 'ordered', { placing: { mode: '0666' } }), 'done')
+  for (const mode of [0o777, 0o1777]) assert.equal(await web.send('app', spool(mode), 'old'), 'done')
+  const modes = ['new', 'new/spool', 'ordered/spool', 'old/spool'].map((path) => web.modeOf(path))
+  assert.deepEqual(modes, ['1775', '1777', '1777', '1777'])
+  assert.equal(await web.send('app', spool(0o777), 'old'), 'done')
+  assert.equal(web.modeOf('old/spool'), '777')
+})
+
+test('on the direct way a directory closes before its private files come into it', { skip }, async (t) => {
+  const web = new Machine(t, true)
+  assert.equal(await web.send('app', { 'keys/old': 'v1' }, 'app'), 'done')
+  web.host.fake('mv', 'case $* in *app/keys/) stat -c %a ~/srv/app/keys >>~/seen ;; esac; real "$@"')
+  assert.equal(await web.send('app', { keys: { directory: 0o700 }, 'keys/new': 'v2' }, 'app'), 'done')
+  assert.equal(fs.readFileSync(web.host.at('seen'), 'utf8'), '700\n')
 })
 
 bothWays('an exclusion that is a list is refused where it would cost a file, unless it is a real name there', async (web) => {

@@ -25,7 +25,7 @@ import { LocalHost, skipWithout, type Tools } from './testing/local-host.ts'
 const NAMES = ['a', 'b', 'c.log', '-rf', "it's $(x) *", 'two\nlines\n', 'back\\slash', 'Caf\udce9\udc81', '.hidden', 'long'.repeat(40)]
 const TEXTS = ['', 'one', 'two', 'three\n', 'text '.repeat(2000)]
 const FILE_MODES = [0o644, 0o644, 0o600, 0o755, 0o664, 0o444]
-const DIRECTORY_MODES = [0o755, 0o755, 0o750, 0o777]
+const DIRECTORY_MODES = [0o755, 0o755, 0o750, 0o777, 0o1777]
 const STEPS = 8
 /** A host with the least tools runs no agent, so a delivery that needs one ends its sequence. */
 const NO_AGENT = Symbol('no agent')

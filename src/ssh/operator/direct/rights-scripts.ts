@@ -1,4 +1,5 @@
 /** The commands that give entries on a host their owners, modes and times. A failure shows in the next look, so it is ignored here. */
+import { STICKY } from '../../../outputs/disk/permissions.ts'
 import type { Step } from '../../../outputs/job.ts'
 import type { HostDestination } from './host-destination.ts'
 import { onEach } from './host-shell.ts'
@@ -23,7 +24,7 @@ export function givingOwners(steps: readonly Step[], wordOf: WordOf, user: User)
 export function givingModes(steps: readonly Step[], wordOf: WordOf, user: User, added: (step: Step) => number = () => 0): string {
   const commandOf = (step: Step): string => {
     const mode = modeOf(step, user) | added(step)
-    return `chmod ${step.entry.kind === 'directory' ? symbolic(mode) : mode.toString(8)}`
+    return `chmod ${step.entry.kind === 'directory' ? symbolic(mode, step.found?.mode) : mode.toString(8)}`
   }
   return onEach(
     steps.flatMap((step) => (step.entry.kind === 'symlink' ? [] : [[commandOf(step), wordOf(step)] as const])),
@@ -46,15 +47,16 @@ export function givingTimes(steps: readonly Step[], wordOf: WordOf): string {
 
 /** A login that cannot keep the owner of a replaced file must not keep its set-uid bit. */
 function modeOf({ rights: { mode, uid } }: Step, user: User): number {
-  return user.uid === 0 || uid === undefined || uid === user.uid ? mode : mode & 0o777
+  return user.uid === 0 || uid === undefined || uid === user.uid ? mode : mode & 0o1777
 }
 
 /** A mode such as `u+rwx,g+rx,g-w,o-rwx`. Unlike a number, it leaves a directory's set-gid bit alone with every `chmod`. */
-function symbolic(mode: number): string {
+function symbolic(mode: number, found: number = 0): string {
   const letters = (bits: number): string => ['r', 'w', 'x'].filter((_, at) => (bits & (4 >> at)) !== 0).join('')
   const clauses = ['u', 'g', 'o'].flatMap((who, at) => [
     `${who}+${letters(mode >> (6 - 3 * at))}`,
     `${who}-${letters(~mode >> (6 - 3 * at))}`,
   ])
-  return clauses.filter((clause) => clause.length > 2).join()
+  const sticky = (mode & STICKY) !== 0 ? ',+t' : (found & STICKY) !== 0 ? ',-t' : ''
+  return clauses.filter((clause) => clause.length > 2).join() + sticky
 }

@@ -43,7 +43,6 @@ export interface ListOptions extends Allowing {
 
 /** The most attempts for a name whose kind keeps changing. */
 const MAX_LOOKS = 5
-const STICKY = 0o1000n
 /** The most warnings that name an entry. Further entries are only counted. */
 const MAX_WARNINGS = 100
 /** This many bare names take as much memory as one listed entry. */
@@ -69,8 +68,6 @@ export class Listing {
   readonly #selection: Selection
   /** The real directories of the copied links that are being listed. A link to one of them, or above one, is a loop. */
   readonly #way: string[] = []
-  /** The first directory in which only the sticky bit keeps users from removing each other's files. */
-  #sticky: string | undefined
   #allowedBytes = UNCOUNTED_BYTES
   #directories = 0
   #leftOut = 0
@@ -115,13 +112,10 @@ export class Listing {
     return listBytes(this.#tree.count) + this.files.heldBytes
   }
 
-  /** One sentence for each entry that was left out, with the reason, and one for each kind of thing that may surprise the user. */
+  /** One sentence for each entry that was left out, with the reason. */
   get warnings(): string[] {
     const more = this.#leftOut - this.#warnings.length
-    const leftOut = [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`])]
-    const sticky =
-      this.#sticky === undefined ? [] : [`Sticky bits are not delivered, as on ${this.#sticky}. Set them on the machines with chmod +t.`]
-    return [...leftOut, ...sticky]
+    return [...this.#warnings, ...(more === 0 ? [] : [`${more} more were left out.`])]
   }
 
   async #listRoot(): Promise<void> {
@@ -279,7 +273,6 @@ export class Listing {
     const entry: TreeEntry = { kind, path, mode, bytes }
     if (target !== undefined) entry.target = target
     if (this.#options.hasTimes) entry.modifiedAtUs = sentTimeUs(Number(stats.mtimeNs / 1000n))
-    if (kind === 'directory' && (stats.mode & STICKY) !== 0n && (mode & 0o022) !== 0) this.#sticky ??= this.#fullPath(path)
     this.#tree.add(entry)
     if (kind !== 'directory' && path !== IGNORE_FILE) this.#fileCount++
   }

@@ -72,16 +72,6 @@ test('excluded entries are left out without a warning, and a source whose files 
   assert.deepEqual((await chosen(await folderFor(t), { rules: ['*'] })).paths, [])
 })
 
-test('a sticky directory that others may write gets a warning, because it arrives without that bit', async (t) => {
-  const folder = await folderFor(t)
-  await mkdir(join(folder, 'spool'))
-  await writeFile(join(folder, 'file'), '')
-  execFileSync('chmod', ['1755', join(folder, 'spool')])
-  assert.deepEqual((await chosen(folder, {})).warnings, [])
-  execFileSync('chmod', ['1777', join(folder, 'spool')])
-  assert.match((await chosen(folder, {})).warnings.join(), /^Sticky bits are not delivered, as on \/.*\/spool\./)
-})
-
 test('a directory without files is left to the receivers, unless one is too old to judge it', async (t) => {
   const folder = await folderFor(t)
   await mkdir(join(folder, 'assets'))
