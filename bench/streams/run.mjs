@@ -17,7 +17,7 @@ const { values, positionals } = parseArgs({
   },
 })
 const ENDS = new URL('ends.mjs', import.meta.url)
-const FLAGS = ['play-bind 0.0.0.0:7950', ...values.set]
+const FLAGS = ['play-bind 0.0.0.0:7950', 'play-streams *', ...values.set]
 /** Times of the stream: measuring begins and ends, and a relay is killed, ms. */
 const [FROM_MS, TO_MS, KILL_MS, END_MS] = [10_000, 20_000, 22_000, 30_000]
 /** Each with the hosts beside the source's, and the stream's Mbit/s. */

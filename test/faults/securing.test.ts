@@ -125,7 +125,7 @@ test("a seed's backup is restored under each configuration of the manual", async
     'http-bind: 0.0.0.0\napi-aliases: [polycast.example.com]',
     'bind: 0.0.0.0\nadvertise: 192.0.2.1\nseed: true\nname: s\njoin: [seed1.example.com]\ntags: { zone: a }',
     'insecure: true\nmirror: 0.0.0.0:5001\ncache-bind: 0.0.0.0:5002\npreheat-bind: 0.0.0.0:5003',
-    'metrics-bind: 0.0.0.0:7951\nplay-bind: 0.0.0.0:7950\nserf-rpc: 127.0.0.1:7373',
+    'metrics-bind: 0.0.0.0:7951\nplay-bind: 0.0.0.0:7950\nplay-streams: [cam1]\nserf-rpc: 127.0.0.1:7373',
     "catalog: etcd://etcd.example.com\ndest-roots: [/srv]\nhooks: ['restart=true']\nquota: 80%\norders-from: members",
   ]
   for (const [index, text] of configurations.entries()) {

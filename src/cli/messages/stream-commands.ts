@@ -95,7 +95,7 @@ async function printAddresses(context: Context, name: string, past: Past): Promi
   if (play === undefined)
     context.note(
       `In a secured cluster, add the parameter token=TOKEN, from: polycast token create --name NAME --play-stream ${name}\n` +
-        'For players on other machines, or without a token, start the agent with --play-bind 0.0.0.0:7950.\n',
+        `For players on other machines, or without a token, start the agent with --play-bind 0.0.0.0:7950 --play-streams ${name}\n`,
     )
 }
 

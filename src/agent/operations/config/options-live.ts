@@ -26,15 +26,15 @@ export const LIVE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address at which players and browsers of other machines get streams and open topics',
-    doc: 'A read-only address in plain HTTP and without tokens, such as 0.0.0.0:7950. Everybody who reaches it can play the streams of play-streams and subscribe to the topics of play-topics. Without it there is no such port, and players of this machine use the address of the HTTP API.',
+    doc: 'A read-only address in plain HTTP and without tokens, such as 0.0.0.0:7950. Everybody who reaches it can play the streams of play-streams and subscribe to the topics of play-topics; one of the two is required. Without it there is no such port, and players of this machine use the address of the HTTP API.',
   },
   playStreams: {
     key: 'play-streams',
     kind: 'pattern-list',
-    default: ['*'],
+    default: [],
     placeholder: 'NAME',
     summary: 'stream that is open at play-bind; may be repeated',
-    doc: 'The names of the streams that play-bind serves; * is all of them.',
+    doc: 'The names of the streams that play-bind serves and lists; * is all of them.',
   },
   playTopics: {
     key: 'play-topics',

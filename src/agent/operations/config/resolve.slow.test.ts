@@ -287,6 +287,17 @@ test('in a secured cluster the API may listen anywhere, but the mirror, which ne
   refusal({ host, flags: { data: '/e', 'http-bind': '0.0.0.0' } }, 'config-invalid', /until the cluster is secured/)
 })
 
+test('play-bind opens nothing that is not named, and is refused if that is nothing', () => {
+  const flags = { 'play-bind': '0.0.0.0:7950' }
+  assert.deepEqual(resolve({ flags: { ...flags, 'play-topics': ['news/**'] } }).config.playStreams, [])
+  refusal({ flags }, 'config-invalid', /would serve nothing/)
+})
+
+test('multicast on loopback needs gossip keys or insecure, since every user can listen to it', () => {
+  refusal({ yaml: 'multicast: true' }, 'config-invalid', /every user of this machine/)
+  assert.ok(resolve({ yaml: 'multicast: true\ngossip-key-file: /keys' }).config.multicast)
+})
+
 test('the option seed and the tag role=seed imply each other', () => {
   const bySeed = resolve({ flags: { seed: 'true', tag: ['zone=eu'] } }).config
   assert.deepEqual([bySeed.isSeed, bySeed.tags], [true, { zone: 'eu', role: 'seed' }])

@@ -267,6 +267,10 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   const isUpstream = (name: string): boolean => config.cache.some((one) => one.split('=')[0]!.trim().toLowerCase() === name)
   const unknown = config.cacheViaSeeds.find((name) => name !== '*' && !isUpstream(name))
   if (unknown !== undefined) throw refuse('cacheViaSeeds', `the option cache has no upstream named ${unknown}`)
+  if (config.playBind !== '' && config.playStreams.length + config.playTopics.length === 0)
+    throw refuse('playBind', "it would serve nothing; name streams in play-streams ('*' is all of them), or topics in play-topics")
+  if (!isSecured && !config.isInsecure && config.multicast && config.encryptKeyFile === '')
+    throw refuse('multicast', 'every user of this machine could read the contents; set gossip-key-file, or the option insecure allows that')
   const preheatHost = parseListenAddress(config.preheatBind)?.host ?? 'localhost'
   if (!config.isInsecure && config.preheatKeyFile === '' && !isLoopback(preheatHost) && preheatHost !== 'localhost')
     throw refuse('preheatBind', 'everybody who reaches it could order images; set preheat-key-file to a file with a token')
