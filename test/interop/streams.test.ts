@@ -12,7 +12,7 @@ import { needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts
 import { makeVideo, picturesIn, sendForEver } from '../testing/video.ts'
 import type { StreamList } from '#src/agent/live/streams/stream-api.js'
 
-/** VLC refuses to run as root. */
+/** VLC refuses to run as root. As another user it needs a token. */
 const VLC = `${process.getuid?.() === 0 ? 'setpriv --reuid=65534 --regid=65534 --clear-groups' : ''} cvlc -vv --vout vdummy --aout adummy --no-metadata-network-access`
 
 /** Waits until an agent knows that a stream is live, and has so many pieces. */
@@ -54,7 +54,8 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
   })
 
   await all.test('mpv plays it, and VLC finds it in the list of channels', needs('mpv', 'cvlc'), async (t) => {
-    const vlc = startShell(t, d, `${VLC} http://${d.http}/live/channels.m3u`)
+    const token = readFileSync(path.join(d.dataDirectory, 'api-token'), 'utf8').trim()
+    const vlc = startShell(t, d, `${VLC} 'http://${d.http}/live/channels.m3u?token=${token}'`)
     const mpv = await shell(t, c, `mpv --no-config --no-ytdl --vo=null --ao=null --frames=30 http://${c.http}/live/cam1.ts 2>&1`)
     assert.match(mpv, /VO: \[null\] 160x90/)
     await until('VLC has a picture', () => vlc.complained().includes('Received first picture'))

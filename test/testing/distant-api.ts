@@ -19,7 +19,7 @@ export async function distantText(
   route: string,
   body?: unknown,
 ): Promise<string> {
-  // Only the agents of a secured cluster have a token.
+  // Agents of older versions have a token only in a secured cluster.
   const token = await readFile(path.join(dataDirectory, 'api-token'), 'utf8').catch(() => '')
   const [program, ...args] = [
     ...launcher,

@@ -162,7 +162,10 @@ export const ROOMS: readonly Room[] = [
     'network',
     "the machine's interfaces, the address that other members are told, dialling, and the words for a failed connection",
   ),
-  agentRoom('serving', 'parts of every HTTP server here: listening, checks of the caller, bodies, ranges'),
+  agentRoom(
+    'serving',
+    'parts of every HTTP server here: listening, checks of the caller, bodies, ranges; the user at the other end of a socket',
+  ),
   agentRoom(
     'certificates',
     "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
@@ -193,16 +196,16 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'data-plane',
     'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `paths/`: parallel connections on lossy paths; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `sharing/`, `meters/`, `buffers/`',
-    'threads monitoring network certificates sources store differences multicast',
+    'threads monitoring network serving certificates sources store differences multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),
   agentRoom(
     'gossip',
     'the thread that drives the gossip machine. `joining/`; `events/`: outcomes and large payloads; `handlers/`: scripts; ' +
       "`examination/`: the doctor's probes; `node/`: the library `polycast/gossip/node`",
-    'threads network membership multicast',
+    'threads network serving membership multicast',
   ),
-  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'gossip'),
+  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'serving gossip'),
   agentRoom(
     'calls',
     'calls to members by name, and the fields that many calls share; `compat/`: fallbacks for agents without a protocol number',
@@ -322,7 +325,7 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'setup',
     '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a seed try its ports. The running agent repeats that trial',
-    'network membership certificates gossip sources store multicast doctor access upgrades config trust http startup',
+    'network serving membership certificates gossip sources store multicast doctor access upgrades config trust http startup',
   ),
   agentRoom(
     'support',

@@ -1,6 +1,6 @@
 /** Classifies, formats and parses addresses that are given as text. */
 
-import { BlockList, isIP, isIPv4 } from 'node:net'
+import { BlockList, isIP, isIPv4, type Socket } from 'node:net'
 
 const LOOPBACK = new BlockList()
 LOOPBACK.addSubnet('127.0.0.0', 8, 'ipv4')
@@ -17,6 +17,11 @@ export function familyOf(text: string): number {
 export function isLoopback(address: string): boolean {
   const family = familyOf(address)
   return family !== 0 && LOOPBACK.check(address, family === 4 ? 'ipv4' : 'ipv6')
+}
+
+/** Whether a connection never leaves this machine. */
+export function isFromHere({ remoteAddress = '', localAddress }: Pick<Socket, 'remoteAddress' | 'localAddress'>): boolean {
+  return remoteAddress === localAddress || isLoopback(remoteAddress)
 }
 
 /** True for 0.0.0.0 and ::, every address of the machine. */

@@ -1496,6 +1496,13 @@ export const ERRORS = {
     exitCode: 4,
     isRetryable: true,
   },
+  'api-of-another-user': {
+    message: 'The program at {url} runs as another user (uid {uid}), so it was not given {secret}.',
+    advice:
+      'If your agent should answer there, end that program and start the agent. If it is an agent that you trust, name it with --api, and its token with --token-file.',
+    status: 403,
+    exitCode: 4,
+  },
   'proxy-refused': {
     message: 'The proxy at {url} has refused the request: {reason}.',
     advice: "See the proxy's log, or give --api the agent's own address. In nginx, client_max_body_size 0 lifts the limit on bodies.",
@@ -1530,12 +1537,21 @@ export const ERRORS = {
     message: 'This agent requires a token.',
     advice:
       'On its own machine, run the command with sudo: the token is in {file}, which only root and the group of the agent can read. From elsewhere set POLYCAST_TOKEN to a token from a seed: polycast token create --role deliver',
+    variants: {
+      unsecured: {
+        advice:
+          'Run the command with sudo, or as the user of the agent. Other users need the token in {file}, which only root and the group of the agent can read.',
+      },
+    },
     status: 401,
   },
   'token-refused': {
     message: 'The token was refused: {reason}.',
     advice:
       'Create a new one on a seed: polycast token create --role ROLE. On the machine of the agent none is needed: unset POLYCAST_TOKEN there.',
+    variants: {
+      unsecured: { advice: 'An agent outside a secured cluster takes no other token. Unset POLYCAST_TOKEN, and the command finds it.' },
+    },
     status: 401,
   },
   'token-limited': {

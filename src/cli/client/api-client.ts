@@ -6,6 +6,7 @@ import { text as readText } from 'node:stream/consumers'
 import type { ErrorBody } from '../../agent/base/errors.ts'
 import type { ErrorReply } from '../../agent/api/http/schemas/schemas.ts'
 import { Failure, failure } from './failure.ts'
+import { guardOfGiven, guardOfRequest, type Guard } from './secret-guard.ts'
 import { isOwnHost, tokenNearby } from './token.ts'
 import type { AnswerOf, InputOf, LineOf, RouteName } from '../../agent/api/http/route-types.ts'
 
@@ -51,6 +52,8 @@ export class ApiClient {
   /** The token that the user gave. Only this one goes to other agents, never an agent's own token. */
   readonly #givenToken: string | undefined
   #token: string | undefined
+  /** The file in which the token was found. */
+  #tokenFile: string | undefined
   #end: AbortSignal | undefined
   /** A request has succeeded, so an answer that is no agent's comes from a proxy. */
   #hasAnswered = false
@@ -142,6 +145,7 @@ export class ApiClient {
       ? await DirectBody.open(new URL(targetOf(route, request), this.url), {
           headers: { ...this.#commonHeaders(), ...headers },
           isEager,
+          guard: this.#guardOf(route, request),
           signal,
         })
       : undefined
@@ -166,10 +170,18 @@ export class ApiClient {
     }
     const error = await this.#failureOf(response)
     // The agent of this machine says where its token file is. A user who can read that file needs nothing else.
-    const token = hadToken ? undefined : await tokenNearby(this.url, error.body)
-    if (token === undefined) throw error
-    this.#token = token
+    const found = hadToken ? undefined : await tokenNearby(this.url, error.body)
+    if (found === undefined) throw error
+    this.#token = found.token
+    this.#tokenFile = found.file
     return this.#open(route, request)
+  }
+
+  /** Over TLS the agent proves itself. */
+  #guardOf(route: RouteName, request: AnyRequest): Guard | undefined {
+    if (this.url.startsWith('https:')) return undefined
+    if (this.hasGivenToken) return guardOfGiven(this.url, this.url === DEFAULT_API)
+    return guardOfRequest(this.url, { ...request, route }, this.#tokenFile)
   }
 
   async #ask(route: RouteName, given: AnyRequest): Promise<IncomingMessage> {
@@ -179,6 +191,7 @@ export class ApiClient {
     const common = this.#commonHeaders()
     const headers =
       text === undefined ? common : { ...common, 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) }
+    const guard = this.#guardOf(route, given)
     let isConnected = false
     const begin = this.url.startsWith('https:') ? await sealedRequest(this.#token) : httpRequest
     return await new Promise<IncomingMessage>((resolve, reject) => {
@@ -186,20 +199,26 @@ export class ApiClient {
       const request = begin(url, options, resolve)
       request.on('error', reject)
       if (isWatched === true) this.#watch(request)
+      if (!(bytes instanceof Uint8Array)) bytes?.on('error', (error) => request.destroy(error))
+      const send = (): void => {
+        if (bytes === undefined || bytes instanceof Uint8Array) return void request.end(bytes ?? text)
+        // The agent may refuse a stream in the middle. It must not close the connection then, or its answer is lost.
+        request.setHeader('connection', 'keep-alive').setNoDelay(true)
+        request.flushHeaders()
+        request.once('response', (response) => response.once('end', () => request.destroy()))
+        bytes.pipe(request)
+      }
       request.once('socket', (socket) => {
-        isConnected = request.reusedSocket
-        if (isConnected) return
-        socket.once(this.url.startsWith('https:') ? 'secureConnect' : 'connect', () => {
+        const onConnect = (): void => {
           isConnected = true
-        })
+          void guard?.(socket).then(send, (error: Error) => request.destroy(error))
+        }
+        if (request.reusedSocket || (guard !== undefined && !socket.connecting)) onConnect()
+        else socket.once(this.url.startsWith('https:') ? 'secureConnect' : 'connect', onConnect)
       })
-      if (bytes === undefined || bytes instanceof Uint8Array) return void request.end(bytes ?? text)
-      // The agent may refuse a stream in the middle. It must not close the connection then, or its answer is lost.
-      request.setHeader('connection', 'keep-alive').setNoDelay(true)
-      request.flushHeaders()
-      request.once('response', (response) => response.once('end', () => request.destroy()))
-      bytes.on('error', (error) => request.destroy(error)).pipe(request)
+      if (guard === undefined) send()
     }).catch(async (error: unknown) => {
+      if (error instanceof Failure && error.body.code === 'api-of-another-user') throw error
       if (isConnected && !codeOf(error).startsWith('HPE_')) throw await this.#lost(reasonOf(error))
       const { certificateFailure } = await import('./certificate-failure.ts')
       throw (

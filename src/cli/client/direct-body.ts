@@ -4,6 +4,7 @@
  * node:http.
  */
 import { connect, type Socket } from 'node:net'
+import type { Guard } from './secret-guard.ts'
 
 /** A request for a body. */
 export interface DirectRequest {
@@ -11,6 +12,7 @@ export interface DirectRequest {
   /** Each read is yielded at once. Otherwise all pieces but the last fill the buffer. */
   readonly isEager: boolean
   readonly signal: AbortSignal | undefined
+  readonly guard?: Guard | undefined
 }
 
 /** Small enough to stay in the processor's cache between the read and the write. */
@@ -29,7 +31,7 @@ export class DirectBody {
   #end: Error | undefined
   #wake: () => void = () => undefined
 
-  private constructor(url: URL, { headers, isEager, signal }: DirectRequest) {
+  private constructor(url: URL, { headers, isEager, signal, guard }: DirectRequest) {
     this.#isEager = isEager
     this.#socket = connect({
       host: url.hostname.replace(/^\[|\]$/g, ''),
@@ -44,7 +46,9 @@ export class DirectBody {
     }
     this.#socket.on('error', end).on('close', () => end(new Error('it ended in the middle of its answer')))
     const lines = Object.entries({ host: url.host, connection: 'close', ...headers }).map(([name, value]) => `${name}: ${value}`)
-    this.#socket.write([`GET ${url.pathname}${url.search} HTTP/1.1`, ...lines].join('\r\n') + HEAD_END)
+    const send = (): void => void this.#socket.write([`GET ${url.pathname}${url.search} HTTP/1.1`, ...lines].join('\r\n') + HEAD_END)
+    if (guard === undefined) send()
+    else this.#socket.once('connect', () => void guard(this.#socket).then(send, (error: Error) => this.#socket.destroy(error)))
   }
 
   /** Sends the request to an http URL. Resolves with undefined unless the answer is a success with a length. */

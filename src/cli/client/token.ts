@@ -23,12 +23,12 @@ export async function readTokenFile(path: string): Promise<string> {
  * When an agent on this machine asks for a token, reads it from the file that the error names, if this user may. The file's name and format
  * are checked, so a program that poses as the agent cannot obtain any other file.
  */
-export async function tokenNearby(url: string, { code, params }: ErrorBody): Promise<string | undefined> {
+export async function tokenNearby(url: string, { code, params }: ErrorBody): Promise<{ token: string; file: string } | undefined> {
   const file = params['file']
   if (code !== 'token-needed' || typeof file !== 'string' || basename(file) !== 'api-token' || !isOwnHost(new URL(url).hostname))
     return undefined
   const text = await readSavedText(file).catch(() => '') // The agent's error says who can read it.
-  return /^pcl1\.[\w-]{43}$/.test(text.trim()) ? text.trim() : undefined
+  return /^pcl1\.[\w-]{43}$/.test(text.trim()) ? { token: text.trim(), file } : undefined
 }
 
 /** Whether a host in a URL is this machine. */

@@ -1,4 +1,4 @@
-/** Asks for a token of the API, in a secured cluster. */
+/** Asks for a token of the API. */
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 
@@ -14,6 +14,7 @@ export function TokenForm({ problem, onToken }: { problem: string | undefined; o
       <h2>This cluster is secured</h2>
       <p>The dashboard needs a token that may read. Make one on a seed:</p>
       <pre>polycast token create --role read --name dashboard</pre>
+      <p>Outside a secured cluster, give the text of the file api-token in the agent's data directory.</p>
       <label for="token">Token</label>
       <input id="token" ref={input} type="password" autocomplete="off" autofocus required />
       {problem && (

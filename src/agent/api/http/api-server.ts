@@ -17,13 +17,14 @@ import { beyondLimits } from '../../base/rights/member-limits.ts'
 import { asPolycastError, fail, serialiseError } from '../../base/errors.ts'
 import type { PolycastError } from '../../base/errors.ts'
 import type { ErrorReply } from './schemas/schemas.ts'
-import { checkCaller, isFromHere } from '../../base/serving/guard.ts'
+import { isFromHere } from '../../base/addresses.ts'
+import { checkCaller } from '../../base/serving/guard.ts'
 import { replacerFor } from './shown-sources.ts'
 import { OpenRequests } from './open-requests.ts'
 import { admitOrigin, type PlayRules } from './play-listener.ts'
 import { takePlayerToken } from './player-token.ts'
 import { isLimited } from '../../security/access/token-limits.ts'
-import { hasOwnRights } from '../../base/serving/peer-user.ts'
+import { callerOf, hasOwnRights } from '../../base/serving/peer-user.ts'
 import { readJson } from '../../base/serving/request-body.ts'
 import { RefusedSources } from './refused-sources.ts'
 import type { ApiParts, RouteReply } from './route.ts'
@@ -156,7 +157,7 @@ async function answer(
     if (play !== undefined) {
       admitOrigin(play, request, response)
       if (method === 'OPTIONS') return void response.writeHead(204).end()
-    } else if (options.isForMonitoring !== true) checkCaller(request, options.access !== undefined)
+    } else if (options.isForMonitoring !== true) checkCaller(request, options.access?.isSecured)
     const url = new URL(request.url ?? '/', 'http://localhost')
     const router = await routerFor(url.pathname)
     const found = router.find(method, url.pathname)
@@ -169,12 +170,15 @@ async function answer(
     isEndless = route.isEndless === true
     if (isEndless) liftLimit()
     const taken = route.takesPlayerToken && takePlayerToken(url, request.headers.authorization)
-    const playerToken = options.access && taken
+    // Root and the user of an unsecured agent need no token, so one that they show is ignored.
+    const isOwn = options.access?.isSecured === false && route.role !== 'none' && (await hasOwnRights(request.socket))
+    const access = isOwn ? undefined : options.access
+    const playerToken = access && taken
     if (route.takesPlayerToken) challenges.push('Basic realm="polycast"')
     const authorization = playerToken === undefined ? request.headers.authorization : `Bearer ${playerToken}`
     const shown = { authorization, isFromHere: isFromHere(request.socket) }
-    const admitted = options.access?.admit(shown, route.role, route.isOpenToLive) ?? OPERATOR
-    if (route.role !== 'none') open?.add(response, authorization)
+    const admitted = access?.admit(shown, route.role, route.isOpenToLive) ?? OPERATOR
+    if (route.role !== 'none' && !isOwn) open?.add(response, authorization)
     if (awaitsContinue) response.writeContinue()
     const caller = route.readsPaths === true ? await judgedByUser(admitted, request) : admitted
     const query = check(route.query, Object.fromEntries(url.searchParams), 'its query')
@@ -199,10 +203,14 @@ async function answer(
   options.onRequest?.({ method, route: routePath, status: response.statusCode, durationMs: performance.now() - startedAt, error })
 }
 
-/** A limited token counts as remote if its program runs as another user. The agent would otherwise read files for it that it cannot. */
+/**
+ * A program of another user counts as remote if its token is limited, or if the agent runs as root. The agent would otherwise read files
+ * for it that it cannot. Its command then uploads its own files.
+ */
 async function judgedByUser(caller: ApiCaller, { socket }: IncomingMessage): Promise<ApiCaller> {
-  if (caller.isRemote === true || !isLimited(caller.signer?.identity ?? {})) return caller
-  return { ...caller, isRemote: !(await hasOwnRights(socket)) }
+  if (caller.isRemote === true) return caller
+  const isRootsAgent = process.geteuid?.() === 0 && isFromHere(socket) && callerOf(socket) !== 'unknown'
+  return isRootsAgent || isLimited(caller.signer?.identity ?? {}) ? { ...caller, isRemote: !(await hasOwnRights(socket)) } : caller
 }
 
 /** Ends a request whose body has not come in time. The returned function lifts the limit. */

@@ -54,7 +54,7 @@ export function openapiDocument(version: string): Json {
           type: 'http',
           scheme: 'bearer',
           description:
-            'The token in the file api-token of the data directory has the role admin; polycast token create makes others. Agents outside of secured clusters ask for none.',
+            'The token in the file api-token of the data directory has the role admin; polycast token create makes others. On Linux, an agent outside a secured cluster asks root and its own user for none.',
         },
         tokenInUrl: { type: 'apiKey', in: 'query', name: 'token', description: 'The same token, for encoders and players.' },
         login: { type: 'http', scheme: 'basic', description: 'The same token as the password, with any name.' },

@@ -1,15 +1,14 @@
 /**
- * Restricts the API to programs and to the dashboard, and keeps other pages out. Without tokens, only programs of this machine may call it.
+ * Restricts the API to programs and to the dashboard, and keeps other pages out. Outside a secured cluster, it answers this machine alone.
  *
  * A page of any site can make a browser send requests here: with that site's Origin or, after DNS rebinding, with that site's name as the
- * Host. So the Host must be a loopback address or `localhost`, and an Origin must be exactly the host that was asked. Where tokens are
- * required, any Host is allowed, because no other page has a token.
+ * Host. So the Host must be a loopback address or `localhost`, and an Origin must be exactly the host that was asked. Where every caller
+ * needs a token, any Host is allowed, because no other page has a token.
  */
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
-import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { isLoopback } from '../addresses.ts'
+import { isFromHere } from '../addresses.ts'
 import { fail } from '../errors.ts'
 
 /** Refuses a request that breaks these rules. Errors: request-refused. */
@@ -25,11 +24,6 @@ export function checkCaller(request: IncomingMessage, hasTokens: boolean = false
     throw fail('request-refused', { reason: 'it comes from a page of another origin' })
   const site = request.headers['sec-fetch-site']
   if (site === 'cross-site' || site === 'same-site') throw fail('request-refused', { reason: 'it comes from a page of another site' })
-}
-
-/** Whether a connection never leaves this machine. */
-export function isFromHere({ remoteAddress = '', localAddress }: Pick<Socket, 'remoteAddress' | 'localAddress'>): boolean {
-  return remoteAddress === localAddress || isLoopback(remoteAddress)
 }
 
 /** Whether a Host header, with or without a port, means this machine's loopback. */

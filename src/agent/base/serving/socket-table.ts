@@ -6,7 +6,7 @@
  *   answer  = nlmsghdr:16 family:1 state:1 _:2 id _:12 uid:4 inode:4
  *   id      = own-port:2 other-port:2 own-address:16 other-address:16 interface:4 cookie:8
  */
-import { readFile } from 'node:fs/promises'
+import { closeSync, openSync, readFileSync, readSync } from 'node:fs'
 import { endianness } from 'node:os'
 import { nativeCalls } from '../../../outputs/disk/native-calls.ts'
 import { ipBytes, ipText } from '../ip-bytes.ts'
@@ -28,15 +28,57 @@ export interface ListedSocket {
 
 type Protocol = 'tcp' | 'udp'
 
+/** Each row of /proc/net/tcp is padded to this length. */
+const ROW_BYTES = 150
+
+/** `unknown` is the answer of a system that lists no sockets at all. */
+export type FoundSocket = ListedSocket | 'missing' | 'unknown'
+
 /** The socket that gets the packets from `other` to `own`: a connected one, or else one that listens there. */
-export async function findSocket(protocol: Protocol, own: End, other: End): Promise<ListedSocket | undefined> {
+export function findSocket(protocol: Protocol, own: End, other: End): FoundSocket {
+  if (process.platform !== 'linux') return 'unknown'
   const [ownBytes, otherBytes] = [bytesOf(own.address), bytesOf(other.address)]
-  if (ownBytes === undefined || ownBytes.length !== otherBytes?.length) return undefined
-  const found = askKernel()?.(protocol, { ...own, bytes: ownBytes }, { ...other, bytes: otherBytes }) ?? 'unanswered'
-  if (found !== 'unanswered') return found === 'missing' ? undefined : found
-  // A table is missing on other systems, and without IPv6.
-  const tables = await Promise.all(['', '6'].map((six) => readFile(`/proc/net/${protocol}${six}`, 'latin1').catch(() => '')))
-  return findInTable(tables.join('\n'), own, other)
+  if (ownBytes === undefined || ownBytes.length !== otherBytes?.length) return 'missing'
+  const found = askKernel()?.(protocol, { ...own, bytes: ownBytes }, { ...other, bytes: otherBytes })
+  if (found !== undefined) return found
+  const tables = [tableOf(protocol), tableOf(`${protocol}6`)]
+  const text = tables.join('\n')
+  // The caller's own socket is always there, so tables without any row tell nothing.
+  if (!tables.includes(undefined) && !/^\s*\d+:/m.test(text)) return 'unknown'
+  return findInTable(text, own, other) ?? 'missing'
+}
+
+/**
+ * The IPv4 socket that listens at an end, if it is found at once. Listeners come first in the table, so this reads a few rows. It is for
+ * commands, which would take longer to load koffi.
+ */
+export function findListener(own: End): ListedSocket | undefined {
+  if (process.platform !== 'linux' || bytesOf(own.address)?.length !== 4) return undefined
+  const row = Buffer.alloc(ROW_BYTES)
+  let descriptor: number | undefined
+  try {
+    descriptor = openSync('/proc/net/tcp', 'r')
+    while (readSync(descriptor, row) === ROW_BYTES) {
+      const text = row.toString('latin1')
+      if (!/ 0A |^ *sl /.test(text)) break
+      const found = findInTable(text, own, { address: own.address, port: 0 })
+      if (found !== undefined) return found
+    }
+  } catch {
+    // The caller goes on with `findSocket`.
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor)
+  }
+  return undefined
+}
+
+/** A table is empty without IPv6, and in some sandboxes. It is undefined after a passing failure, such as a lack of descriptors. */
+function tableOf(name: string): string | undefined {
+  try {
+    return readFileSync(`/proc/net/${name}`, 'latin1')
+  } catch (error) {
+    return ['ENOENT', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '') ? '' : undefined
+  }
 }
 
 /** As `findSocket`, in the text of the kernel's tables. */
@@ -91,6 +133,7 @@ const ANSWER_BYTES = 88
 
 type RawEnd = End & { readonly bytes: Uint8Array }
 
+/** The lookup returns undefined if the kernel does not answer. */
 const askKernel = nativeCalls(
   (program) => {
     const open = program.func('socket', 'int', ['int', 'int', 'int'])
@@ -108,15 +151,15 @@ const askKernel = nativeCalls(
       return answer
     }
     const hasModule: Partial<Record<Protocol, boolean>> = {}
-    return (protocol: Protocol, own: RawEnd, other: RawEnd): ListedSocket | 'missing' | 'unanswered' => {
+    return (protocol: Protocol, own: RawEnd, other: RawEnd): ListedSocket | 'missing' | undefined => {
       // For UDP the kernel takes the ends of a packet, and for TCP those of the socket.
       const answer = exchange(protocol === 'udp' ? requestOf(protocol, other, own) : requestOf(protocol, own, other))
       if (answer.readUInt16LE(4) === SOCK_DIAG_BY_FAMILY)
         return { uid: answer.readUInt32LE(80), isHeld: answer.readUInt32LE(84) !== 0, isConnected: answer.readUInt16BE(22) !== 0 }
-      if (!isEnoent(answer)) return 'unanswered'
+      if (!isEnoent(answer)) return undefined
       // A kernel without the protocol's module answers ENOENT too, but then also to a request for a list.
       hasModule[protocol] ??= !isEnoent(exchange(requestOf(protocol, own, other, NLM_F_DUMP)))
-      return hasModule[protocol] ? 'missing' : 'unanswered'
+      return hasModule[protocol] ? 'missing' : undefined
     }
   },
   () => ['x64', 'arm64', 'riscv64', 'loong64'].includes(process.arch),

@@ -29,6 +29,7 @@ import { isWireError } from '../../../core/wire/wire-error.ts'
 import { formatAddress, isUnspecified } from '../../base/addresses.ts'
 import { explainError, fromErrno } from '../../base/errno.ts'
 import { ipBytes, ipText } from '../../base/ip-bytes.ts'
+import { CALLER_REFUSED, isOwnCaller, isOwnListener, LISTENER_REFUSED, PacketPeers } from '../../base/serving/loopback-peers.ts'
 import type { StreamObservation } from './examination/observations.ts'
 import { BARE, pingStream } from './examination/stream-ping.ts'
 import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
@@ -51,6 +52,8 @@ export interface GossipSocketsOptions {
   /** 0 takes any port that is free for both protocols. */
   readonly port: number
   readonly framing: Framing
+  /** Only programs of this user and of root are talked to (`loopback-peers.ts`). */
+  readonly isForOwnUser?: boolean | undefined
   /** The timeout for a whole stream. */
   readonly streamTimeoutMs: number
   readonly maxStreamsIn: number
@@ -84,6 +87,7 @@ export class GossipSockets {
   readonly #options: GossipSocketsOptions
   readonly #isV6: boolean
   #packets: PacketSocket | undefined
+  #packetPeers: PacketPeers | undefined
   #server: Server | undefined
   /** Streams that this node opened, by the machine's number. */
   readonly #opened: Map<number, Socket> = new Map()
@@ -119,6 +123,7 @@ export class GossipSockets {
       const { port } = server.address() as AddressInfo
       try {
         this.#packets = await this.#bindPackets(port)
+        if (this.#options.isForOwnUser === true) this.#packetPeers = new PacketPeers({ address: this.#options.bind, port })
         this.#server = server
         return port
       } catch (error) {
@@ -209,7 +214,7 @@ export class GossipSockets {
     this.counters.packetsReceived++
     this.counters.packetBytesReceived += bytes.length
     const endpoint = endpointOf(from.address, from.port)
-    if (endpoint === undefined) return
+    if (endpoint === undefined || this.#packetPeers?.mayTakeFrom(from) === false) return
     const content = peelPacket(bytes, this.#options.framing)
     const errors = isWireError(content) ? [content] : content.errors
     if (errors.length > 0) {
@@ -221,6 +226,7 @@ export class GossipSockets {
   }
 
   #send(to: Endpoint, node: string | undefined, messages: readonly PacketMessage[]): void {
+    if (this.#packetPeers?.maySendTo({ address: this.#host(to), port: to.port }) === false) return
     const hasChecksum = node !== undefined && (this.#options.versionsOf(node)?.[1] ?? 0) >= 5
     const parts = messages.map((message) => this.#encode(message))
     const room = packetRoom(this.#options.framing, hasChecksum, DEFAULT_PACKET_BYTES)
@@ -268,6 +274,7 @@ export class GossipSockets {
       socket.destroy()
       return
     }
+    if (this.#options.isForOwnUser === true && !isOwnCaller(socket)) return this.#refuseStranger(socket)
     this.counters.streamsAccepted++
     this.#streamsIn++
     const request = this.#nextRequest++
@@ -285,6 +292,13 @@ export class GossipSockets {
       const isOfAnother = unreadableCause(message) === 'label'
       this.#answer(request, { type: 'error', reason: message }, isOfAnother ? BARE : this.#options.framing)
     })
+  }
+
+  /** Tells another user's agent why it cannot join. It takes none of the members' places. */
+  #refuseStranger(socket: Socket): void {
+    this.counters.refusedStreams++
+    this.#watch(socket, () => undefined)
+    socket.resume().end(composeStream({ type: 'error', reason: CALLER_REFUSED }, BARE, false))
   }
 
   #answer(request: number, message: StreamMessage, framing: Framing = this.#options.framing): void {
@@ -322,8 +336,7 @@ export class GossipSockets {
 
   #sendStream(to: Endpoint, message: StreamMessage): void {
     const socket = this.#connect(to, message, (reason) => this.#options.onInput({ type: 'send-failed', to, reason }))
-    socket?.resume()
-    socket?.end()
+    socket?.resume().once('connect', () => socket.end())
   }
 
   /** Connects and writes. If too many streams are open, returns undefined and calls `failed` soon after. */
@@ -339,7 +352,8 @@ export class GossipSockets {
     socket.on('error', (error: NodeJS.ErrnoException) => failed(explainError(error), error.code === 'ECONNREFUSED'))
     const bytes = composeStream(message, this.#options.framing, true)
     this.counters.streamBytesSent += bytes.length
-    socket.write(bytes)
+    if (this.#options.isForOwnUser !== true) socket.write(bytes)
+    else socket.once('connect', () => (isOwnListener(socket) ? socket.write(bytes) : socket.destroy(new Error(LISTENER_REFUSED))))
     return socket
   }
 

@@ -48,7 +48,7 @@ export class RosterFile {
     const lines = this.#records().map(([name, value]) => `${name} ${Buffer.from(value).toString('base64')}\n`)
     try {
       if (lines.length === 0) rmSync(this.#path, { force: true })
-      else writeAsideSync(this.#path, lines.join(''))
+      else writeAsideSync(this.#path, lines.join(''), 0o600)
       void noteChecksum(this.#path)
     } catch (error) {
       this.#onError(error as Error)

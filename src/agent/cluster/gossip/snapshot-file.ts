@@ -100,7 +100,7 @@ export class SnapshotFile {
       this.close()
       const given = this.#given.map((address) => GIVEN + address)
       const text = withSums([`${REMARK}${JSON.stringify(this.#mark)}`, ...given, ...lines])
-      writeAsideSync(this.#path, text)
+      writeAsideSync(this.#path, text, 0o600)
       this.#descriptor = openSync(this.#path, 'a')
       this.#bytes = Buffer.byteLength(text)
       this.#compactBytes = Math.max(MIN_COMPACT_BYTES, COMPACT_FACTOR * this.#bytes)

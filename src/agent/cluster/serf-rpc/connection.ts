@@ -65,6 +65,11 @@ export class Connection {
     })
   }
 
+  /** Lets the client give commands without the key. */
+  admit(): void {
+    this.#session.isAuthenticated = true
+  }
+
   close(): void {
     this.#isClosed = true
     this.#cancelTimeout()

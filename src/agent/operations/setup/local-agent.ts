@@ -12,6 +12,7 @@ import { seedGossipAddresses } from '../../base/certificates/seed-places.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { deserialiseError, fail, isPolycastError } from '../../base/errors.ts'
+import { strangerAt } from '../../base/serving/api-listener.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
 import type { Member } from '../../cluster/membership/member.ts'
@@ -40,7 +41,8 @@ export async function findAgent(config: AgentConfig): Promise<LocalAgent | undef
   const infoIn = (answer: Partial<AgentInfo> | undefined): AgentInfo | undefined =>
     typeof answer?.dataDirectory === 'string' ? (answer as AgentInfo) : undefined
   const open = await request(config, 'GET /v1/agent', false)
-  if (open?.error?.code === 'token-needed') return { isSecured: true, info: infoIn(await request(config, 'GET /v1/agent', true)) }
+  if (open?.error?.code === 'token-needed')
+    return { isSecured: open.error.params['variant'] !== 'unsecured', info: infoIn(await request(config, 'GET /v1/agent', true)) }
   const info = infoIn(open)
   return info === undefined ? undefined : { isSecured: false, info }
 }
@@ -146,7 +148,12 @@ async function request<Name extends RouteName>(
       const signal = AbortSignal.timeout(method === 'GET' ? ANSWER_MS : ORDER_MS)
       const asking = httpRequest(apiOf(config) + path, { method, headers, agent: false, signal }, resolve)
       if (body !== undefined) asking.setHeader('content-type', 'application/json')
-      asking.on('error', reject).end(JSON.stringify(body))
+      asking.on('error', reject).once('socket', (socket) => {
+        socket.once('connect', () => {
+          if (hasToken && strangerAt(socket, [config.dataDirectory]) !== undefined) asking.destroy(new Error('another user listens'))
+          else asking.end(JSON.stringify(body))
+        })
+      })
     })
     return (await json(response)) ?? undefined
   } catch {

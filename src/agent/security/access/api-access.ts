@@ -1,6 +1,6 @@
 /**
- * Authenticates and authorises callers of the API in a secured cluster. A caller shows either the node's own token, which makes it the
- * operator, or a token with a role, which a seed has issued (access-token.ts).
+ * Authenticates and authorises callers of the API. A caller shows either the node's own token, which makes it the operator, or a token with
+ * a role, which a seed has issued (access-token.ts). Outside a secured cluster there is only the first.
  */
 import { fail } from '../../base/errors.ts'
 import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
@@ -25,11 +25,11 @@ export interface ApiCaller {
   readonly role: ApiRole | 'live'
   /** Undefined for the operator of this node. */
   readonly signer?: OrderSigner
-  /** The caller is on another machine, or has a limited token and is another user here. The agent's files are not its own. */
+  /** The caller is on another machine, or is another user here for whom the agent must not read. The agent's files are not its own. */
   readonly isRemote?: boolean
 }
 
-/** The operator of a node. Outside a secured cluster, every caller that reaches the API counts as the operator. */
+/** The operator of a node. Outside a secured cluster, root and the agent's own user count as the operator without a token. */
 export const OPERATOR: ApiCaller = { role: 'admin' }
 
 /** The parts of a request that decide about access. */
@@ -42,13 +42,18 @@ interface Shown {
 export class ApiAccess {
   readonly #dataDirectory: string
   readonly #now: () => number
-  #peers: PeerCheck
+  /** Undefined outside a secured cluster. */
+  #peers: PeerCheck | undefined
   #onUse: (serial: string) => void = () => undefined
 
-  constructor(dataDirectory: string, material: TrustMaterial, now: () => number) {
+  constructor(dataDirectory: string, material: TrustMaterial | undefined, now: () => number) {
     this.#dataDirectory = dataDirectory
     this.#now = now
-    this.#peers = new PeerCheck(material)
+    this.#peers = material && new PeerCheck(material)
+  }
+
+  get isSecured(): boolean {
+    return this.#peers !== undefined
   }
 
   /** Switches to new certificates. */
@@ -65,8 +70,10 @@ export class ApiAccess {
   admit({ authorization, isFromHere }: Shown, needed: ApiRole, isOpenToLive: boolean = false): ApiCaller {
     if (needed === 'none') return { role: 'none' }
     const token = bearerOf(authorization)
-    if (token === undefined)
-      throw fail('token-needed', { file: isFromHere ? apiTokenFile(this.#dataDirectory) : 'api-token in its data directory' })
+    if (token === undefined) {
+      const file = isFromHere ? apiTokenFile(this.#dataDirectory) : 'api-token in its data directory'
+      throw fail('token-needed', { file, ...(!this.isSecured && { variant: 'unsecured' }) })
+    }
     if (isApiToken(token, this.#dataDirectory)) return OPERATOR
     const signer = this.#signerOf(token)
     const { name, role, serial } = signer.identity
@@ -82,13 +89,15 @@ export class ApiAccess {
     // A read that fails for a moment, as for lack of descriptors, must not end the operator's streams.
     if (isApiToken(token, this.#dataDirectory, { ifUnreadable: true })) return true
     const certificate = readAccessToken(token)?.certificate
-    const identity = this.#peers.examine(certificate, this.#now())
-    if (identity instanceof Error) return false
+    const identity = this.#peers?.examine(certificate, this.#now())
+    if (identity === undefined || identity instanceof Error) return false
     this.#onUse(identity.serial)
     return true
   }
 
   #signerOf(token: string): OrderSigner {
+    if (this.#peers === undefined)
+      throw fail('token-refused', { reason: 'it is not the text of api-token in the data directory', variant: 'unsecured' })
     if (token.startsWith('pcl1.'))
       throw fail('token-refused', { reason: 'it belongs to another agent, or to this one before it was replaced' })
     if (token.startsWith('pc1.')) throw fail('token-refused', { reason: 'it is a join token, not an API token' })

@@ -4,12 +4,14 @@
  */
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { chown, link, open, readFile, stat, unlink } from 'node:fs/promises'
+import { link, open, readFile, stat, unlink } from 'node:fs/promises'
+import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { errnoOf, fromErrno, rethrow } from '../../base/errno.ts'
 import { isSameSecret } from '../../base/keys/same-secret.ts'
 import { lenientTextOf } from '../../base/files/text-file.ts'
 
+const OWNER_ONLY = 0o600
 const OWNER_AND_GROUP = 0o640
 /** A fixed prefix lets secret scanners find the token in code and logs. */
 const PREFIX = 'pcl1.'
@@ -28,13 +30,13 @@ export async function makeApiToken(dataDirectory: string, { isDurable = true }: 
   const draft = `${path}.${randomBytes(6).toString('hex')}`
   try {
     if ((await stat(path).catch(() => undefined)) !== undefined) return
-    const file = await open(draft, 'wx', OWNER_AND_GROUP)
+    const file = await open(draft, 'wx', OWNER_ONLY)
     try {
-      await file.chmod(OWNER_AND_GROUP)
       await file.writeFile(`${PREFIX}${randomBytes(TOKEN_BYTES).toString('base64url')}\n`)
       if (isDurable) await file.sync()
       const { uid, gid } = await stat(dataDirectory)
-      if (process.getuid?.() === 0) await chown(draft, uid, gid)
+      if (process.getuid?.() === 0) await file.chown(uid, gid)
+      await file.chmod((await isSharedLoginGroup((await file.stat()).gid)) ? OWNER_ONLY : OWNER_AND_GROUP)
       // A hard link makes the whole token appear at once, and does not replace a token that another process has just created.
       await link(draft, path)
     } finally {
@@ -44,6 +46,18 @@ export async function makeApiToken(dataDirectory: string, { isDurable = true }: 
   } catch (error) {
     if (errnoOf(error) !== 'EEXIST') throw fromErrno(error, { doing: 'data-dir', path })
   }
+}
+
+/** Whether a group is this user's primary one without having its name, as `users` and `staff` are. Nobody has chosen it for the agent. */
+async function isSharedLoginGroup(gid: number): Promise<boolean> {
+  let user: { username: string; gid: number }
+  try {
+    user = userInfo()
+  } catch {
+    return false // A user without an account, as in a container, has the group that its operator has given it.
+  }
+  const groups = await readFile('/etc/group', 'utf8').catch(() => '')
+  return user.gid === gid && !groups.split('\n').some((line) => line.startsWith(`${user.username}:`) && line.split(':')[2] === String(gid))
 }
 
 /**

@@ -359,7 +359,7 @@ export class DataNode {
   }
 
   #makeLinks(): Links {
-    const { uploadWindowBytes, dialTimeoutMs, trust } = this.#options
+    const { uploadWindowBytes, dialTimeoutMs, trust, isForOwnUser } = this.#options
     const { sessions } = this
     const { calls, passes } = this.#node
     return new Links({
@@ -369,6 +369,7 @@ export class DataNode {
       maxWindowBytes: uploadWindowBytes,
       dialTimeoutMs,
       trust,
+      isForOwnUser,
       strangers: this.#strangers,
       onOutbound: (purpose, sealed) => this.outbound!.take(purpose, sealed),
       owner: {

@@ -44,6 +44,8 @@ export interface WorkerOptions {
   readonly multicast: MulticastSettings
   /** Set in a secured cluster. All links are then encrypted, and go only to nodes of that cluster. */
   readonly trust: TrustMaterial | undefined
+  /** Without `trust`, links go only to programs of this user and of root. */
+  readonly isForOwnUser?: boolean
   /** Set on a member that only connects outwards. */
   readonly outbound?: OutboundSettings | undefined
   readonly source: RangeSettings & { readonly maxConnections: number; readonly retries: number; readonly retryPauseMs: number }

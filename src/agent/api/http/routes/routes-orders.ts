@@ -402,8 +402,8 @@ async function earlierSource({ parts: { deliveries }, body: { id } }: RouteReque
  * Whether a caller may send paths of this machine. Without this check, any caller that may deliver could get every file that this agent can
  * read.
  */
-export function mayReadPaths({ role, isRemote }: RouteRequest['caller']): boolean {
-  return role === 'admin' || isRemote !== true
+export function mayReadPaths({ role, signer, isRemote }: RouteRequest['caller']): boolean {
+  return isRemote !== true || (role === 'admin' && signer !== undefined)
 }
 
 /**

@@ -10,7 +10,9 @@ import type { AddressInfo } from 'node:net'
 import { z } from 'zod'
 import { checked } from '../../../cluster/calls/call-fields.ts'
 import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../base/errors.ts'
+import { isFromHere } from '../../../base/addresses.ts'
 import { checkCaller } from '../../../base/serving/guard.ts'
+import { isOwnCaller } from '../../../base/serving/loopback-peers.ts'
 import { readJson } from '../../../base/serving/request-body.ts'
 import { listen } from '../../../base/serving/listen.ts'
 import { isSameSecret } from '../../../base/keys/same-secret.ts'
@@ -112,6 +114,8 @@ async function answer(request: IncomingMessage, response: ServerResponse, orders
     const isCheck = method === 'GET' && ['/healthy', '/health', '/_ping'].includes(path)
     if (options.key === undefined) checkCaller(request)
     else if (!isShown(request, options.key)) throw fail('request-refused', { reason: 'it does not show the token of preheat-key-file' })
+    if (options.key === undefined && !isCheck && isFromHere(request.socket) && !isOwnCaller(request.socket))
+      throw fail('request-refused', { reason: 'it comes from another user of this machine; give it a token by preheat-key-file' })
     const job = /^\/oapi\/v1\/jobs\/(\d{1,15})$/.exec(path)?.[1]
     const preheat = /^\/preheats\/(\d{1,15})$/.exec(path)?.[1]
     if (isCheck) body = { status: 'ok' }

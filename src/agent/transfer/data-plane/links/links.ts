@@ -30,6 +30,7 @@ import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
 import type { Strangers } from './strangers.ts'
 import { announceExit, awaitExit, canLeaveTls, exit, EXIT_PROTOCOL } from './tls-exit.ts'
 import { remember } from '../../../base/remember.ts'
+import { isOwnCaller, isOwnListener, LISTENER_REFUSED } from '../../../base/serving/loopback-peers.ts'
 import { Visitors } from './visitors.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 
@@ -45,6 +46,8 @@ export interface LinksOptions {
   readonly counts: DataPlaneStats
   /** Set on a secured node, whose links are all encrypted. */
   readonly trust?: TrustMaterial | undefined
+  /** Unencrypted links go only to programs of this user and of root (`loopback-peers.ts`). */
+  readonly isForOwnUser?: boolean | undefined
   /** Takes the encrypted connections that do not become links. */
   readonly strangers: Pick<Strangers, 'serve' | 'noteRefused'>
   /** Takes the connections of outbound members that do not become ordinary links. */
@@ -341,7 +344,9 @@ export class Links {
       own.once('error', (error) => giveUp(explainFailure(error, 'member'), error))
       own.once('connect', () => {
         onConnect?.()
-        if (sealed === undefined) intake.link = this.#link(own, other, ends)
+        if (sealed !== undefined) return
+        if (this.#options.isForOwnUser === true && !isOwnListener(own)) giveUp(LISTENER_REFUSED, new Error(LISTENER_REFUSED))
+        else intake.link = this.#link(own, other, ends)
       })
       sealed?.socket.once('secureConnect', () => {
         const peer = sealed.peer()
@@ -383,6 +388,7 @@ export class Links {
       onClose: () => undefined,
     }
     if (this.seal !== undefined) return void this.#receive(socket, this.seal, ends)
+    if (this.#options.isForOwnUser === true && !isOwnCaller(socket)) return void socket.destroy()
     const intake: Intake = { link: undefined, onRead: this.#onRead }
     intake.link = this.#link(acceptInto(socket, intake), {}, ends)
   }
