@@ -168,12 +168,16 @@ async function startHttpCache(
   const replicas = startReplicas({ ...shared, dataDirectory })
   if (config.cache.length === 0) return undefined
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
+  const { hasOwnRights } = await import('./base/serving/peer-user.ts')
   return startCache({
     ...shared,
     replicas,
     address: config.cacheBind,
     upstreams: config.cache,
     viaSeeds: config.cacheViaSeeds,
+    credentialsTo: config.cacheCredentials,
+    isOwnUser: hasOwnRights,
+    provesDigests: !node.isSecured && !config.isInsecure,
     source: sourceSettings(config),
     supply: contents.blobs,
     dataPlane: node.dataPlane,

@@ -5,6 +5,7 @@ import { escaped } from '../core/lib/escaped-text.ts'
 import { exactArguments } from './arguments/exact-paths.ts'
 import { habitHint } from './arguments/habit-hints.ts'
 import { refuseIdleArguments } from './arguments/idle-arguments.ts'
+import { hideOwnArguments } from './arguments/process-title.ts'
 import { requireHash } from './hash-check.ts'
 import { createProgram } from './program.ts'
 import { version } from './package-version.ts'
@@ -20,6 +21,7 @@ const AWAITING_RESULTS = new Set(
 
 process.once('beforeExit', endUnfinished)
 void exactArguments(process.argv)
+  .then(hideOwnArguments)
   .then(main)
   .then(() => process.off('beforeExit', endUnfinished))
 
@@ -59,10 +61,11 @@ async function main(argv: readonly string[]): Promise<void> {
 
 /**
  * Escapes Commander's error message, which quotes the user's arguments verbatim. Only Commander's own newlines are kept: before a
- * suggestion, and at the end.
+ * suggestion, and at the end. The value of an unknown flag is left out, because it may be a secret.
  */
 function escapedError(text: string): string {
   return text
+    .replace(/^(error: unknown option '--[\w-]+=).*'(?=\n)/s, "$1…'")
     .split(/\n(?=\(Did you mean |$)/)
     .map(escaped)
     .join('\n')

@@ -76,17 +76,42 @@ test("the user's own indexes are found in variables and files, except the upstre
   const environment = { HOME, VIRTUAL_ENV: HOME, PIP_INDEX_URL: 'https://index.test/team/simple', UV_INDEX_URL: `${LOCAL.href}pypi/` }
   const found = async (name: string): Promise<string[]> =>
     (await otherIndexes(name, new URL('https://index.test/team'), LOCAL, environment))
-      .filter(({ place }) => !place.startsWith('/etc/'))
-      .map(({ url }) => url.href)
+      .filter(({ place }) => !path.isAbsolute(place) || place.startsWith(HOME))
+      .map(({ url }) => url!.href)
   assert.deepEqual(await found('pypi'), ['https://index.test/team-2', 'https://a.test/simple', 'https://c.test/'])
   assert.deepEqual([await found('npm'), await found('hf'), await found('debian')], [['https://b.test/'], [], []])
 })
 
-test('variables that would replace a private index are refused, without showing its credentials', async (t) => {
+test("an index is found in each tool's own form, also where only the tool can read its value", async (t) => {
+  for (const [name, file, text] of [
+    ['npm', '.npmrc', 'registry=${REGISTRY}'],
+    ['npm', '.yarnrc', 'registry "https://own.test"'],
+    ['npm', '.bunfig.toml', '[install]\nregistry = { token = "a", url = "https://own.test" }'],
+    ['npm', '.config/pnpm/rc', 'registry=https://own.test'],
+    ['npm', 'etc/npmrc', `registry=${LOCAL.origin}/company/`],
+    ['pypi', 'xdg/pip/pip.conf', '[global]\nindex-url =\n  file:///srv/wheels'],
+    ['pypi', '.config/uv/uv.toml', 'index = [{ url = "https://own.test", default = true }]'],
+  ] as const) {
+    const HOME = await folderOf(t)
+    const place = path.join(HOME, file)
+    await mkdir(path.dirname(place), { recursive: true })
+    await writeFile(place, text)
+    const environment = { HOME, PATH: `${HOME}/bin`, XDG_CONFIG_DIRS: `${HOME}/xdg` }
+    const found = await otherIndexes(name, new URL('https://index.test'), LOCAL, environment)
+    assert.ok(
+      found.some((one) => one.place === place),
+      file,
+    )
+  }
+})
+
+test('a tool with a private index gets no variable, and the note does not show its credentials', async (t) => {
   const info = { addresses: { cache: '127.0.0.1:5002' }, cache: { hf: 'https://hub.test' } }
-  const { code, stdout, stderr } = await cacheEnv(t, info, { HF_ENDPOINT: 'https://ann:secret@own.test/secret' })
-  assert.deepEqual([code === 0, stdout, stderr.includes('secret')], [false, '', false])
-  assert.match(stderr, /HF_ENDPOINT names the source https:\/\/own\.test\. The variables would replace it by https:\/\/hub\.test/)
+  const withApt = { ...info, cache: UPSTREAMS }
+  const environment = { HF_ENDPOINT: 'https://ann:secret@own.test/secret', XDG_CACHE_HOME: await folderOf(t) }
+  const { code, stdout, stderr } = await cacheEnv(t, withApt, environment)
+  assert.deepEqual([code, stdout.includes('HF_'), stdout.includes('APT_CONFIG'), stderr.includes('secret')], [3, false, true, false])
+  assert.match(stderr, /HF_ENDPOINT names the source https:\/\/own\.test\. Its tool gets no variable, because https:\/\/hub\.test/)
   assert.equal((await cacheEnv(t, info, { HF_ENDPOINT: 'https://own.test' }, '--allow', 'index-replaced')).code, 0)
   assert.equal((await cacheEnv(t, info, { HF_ENDPOINT: 'https://huggingface.co' })).code, 0)
 })

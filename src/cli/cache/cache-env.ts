@@ -2,7 +2,7 @@
 import { shellWord } from '../../core/lib/escaped-text.ts'
 import { allows, type Allowing } from '../../core/lib/hazards/hazard-table.ts'
 import type { Context } from '../client/context.ts'
-import { failure } from '../client/failure.ts'
+import { explain, failure } from '../client/failure.ts'
 import { isOwnHost } from '../client/token.ts'
 import { formatLines } from '../terminal/formatting.ts'
 import { writeAptConfig } from './apt-config.ts'
@@ -13,7 +13,7 @@ import { isLoopbackHost, isToolUpstream, proxyExceptions, toolVariables } from '
 /** The exit code if the variables leave a tool out. */
 const NOT_ALL = 3
 
-/** Errors: cache-off, cache-not-reachable, index-replaced. */
+/** Errors: cache-off, cache-not-reachable. */
 export async function cacheEnv(context: Context, options: Allowing): Promise<number> {
   const { name, version, addresses, cache } = await context.api.json('GET /v1/agent')
   if (addresses.cache === undefined || cache === undefined) throw await failure('cache-off', { name, version })
@@ -21,8 +21,8 @@ export async function cacheEnv(context: Context, options: Allowing): Promise<num
   if (isLoopbackHost(address.hostname) && !isOwnHost(new URL(context.api.url).hostname))
     throw await failure('cache-not-reachable', { name, address: addresses.cache })
 
-  const variables = { ...toolVariables(address, cache, process.env), ...(await proxyExceptions(address, process.env)) }
-  if (!allows(options, 'index-replaced')) await refuseOtherIndexes(address, cache)
+  const served = allows(options, 'index-replaced') ? cache : await withoutOtherIndexes(context, address, cache)
+  const variables = { ...toolVariables(address, served, process.env), ...(await proxyExceptions(address, process.env)) }
   const others = Object.entries(cache).filter(([upstream]) => !isToolUpstream(upstream))
   const aptHosts = others.flatMap(([, url]) => (url.startsWith('http:') ? new URL(url).hostname : []))
   try {
@@ -43,13 +43,25 @@ export async function cacheEnv(context: Context, options: Allowing): Promise<num
       ...others.map(([upstream, url]) => `# ${upstream}: ${urlOf(upstream)} stands for ${url}`),
     ]),
   )
-  return aptHosts.length > 0 && !('APT_CONFIG' in variables) ? NOT_ALL : 0
+  const lacksApt = aptHosts.length > 0 && !('APT_CONFIG' in variables)
+  return lacksApt || Object.keys(served).length < upstreams.length ? NOT_ALL : 0
 }
 
-async function refuseOtherIndexes(address: URL, upstreams: Readonly<Record<string, string>>): Promise<void> {
+/** The upstreams whose tools have no index of their own. It tells the user of each other one. */
+async function withoutOtherIndexes(
+  context: Context,
+  address: URL,
+  upstreams: Readonly<Record<string, string>>,
+): Promise<Record<string, string>> {
+  const served: Record<string, string> = {}
   for (const [name, upstream] of Object.entries(upstreams)) {
     const [other] = await otherIndexes(name, new URL(upstream), address, process.env)
-    // Only the origin is printed, because the rest of the URL may hold a password or a token.
-    if (other !== undefined) throw await failure('index-replaced', { place: other.place, origin: other.url.origin, upstream, name })
+    if (other === undefined) served[name] = upstream
+    else {
+      // Only the origin is printed, because the rest of the URL may hold a password or a token.
+      const origin = other.url?.host ? other.url.origin : 'of its own'
+      context.note(explain((await failure('index-replaced', { place: other.place, origin, upstream, name })).body))
+    }
   }
+  return served
 }

@@ -10,7 +10,7 @@
 import { isLoopbackHost } from '../../base/serving/guard.ts'
 import { fail, type PolycastError } from '../../base/errors.ts'
 import { decodePercent, portOf, showUrl } from '../../transfer/sources/location.ts'
-import type { Upstream } from './upstream.ts'
+import { hasToken, type Upstream } from './upstream.ts'
 
 /** The place that a request stands for. */
 export interface CacheTarget {
@@ -29,19 +29,21 @@ interface AskedTarget {
   readonly host: string
   /** The port at which the request came in. */
   readonly ownPort: number | undefined
+  /** The client is neither root nor the agent's user, so it may not use a token in the path of an upstream. */
+  readonly isOtherUser?: boolean
 }
 
 const LINK = /^~link\/(?<index>[\w-]*)\/(?<scheme>https?)\/(?<host>[^/@]+)(?<rest>\/.*)$/s
 
 /** Errors: cache-refused. */
-export function readTarget(upstreams: readonly Upstream[], { target, host, ownPort }: AskedTarget): CacheTarget {
+export function readTarget(upstreams: readonly Upstream[], { target, host, ownPort, isOtherUser = false }: AskedTarget): CacheTarget {
   const isAbsolute = !target.startsWith('/')
   // The parser resolves dot segments, so no path leads out of its upstream by them.
   const asked = URL.parse(isAbsolute ? target : `http://${host}${target}`)
   if (asked?.protocol !== 'http:' || (!isAbsolute && /[/\\?#@]/.test(host))) throw refused(undefined, 'it is not an http: URL')
   // A client with a proxy variable may send even its requests for the cache as a proxy's requests.
   const isProxied = isAbsolute && !(isLoopbackHost(asked.host) && portOf(asked) === ownPort)
-  return confined(isProxied ? proxiedTarget(upstreams, asked) : namedTarget(upstreams, asked))
+  return confined(isProxied ? proxiedTarget(upstreams, asked) : namedTarget(upstreams, asked, isOtherUser))
 }
 
 /** Returns the target if it lies within its upstream. For a file elsewhere, its index has to. Errors: cache-refused. */
@@ -82,10 +84,15 @@ function proxiedTarget(upstreams: readonly Upstream[], asked: URL): CacheTarget 
   return { upstream, url: new URL(upstream.url.origin + asked.pathname + asked.search), clientOrigin: asked.origin, isProxied: true }
 }
 
-function namedTarget(upstreams: readonly Upstream[], asked: URL): CacheTarget {
+function namedTarget(upstreams: readonly Upstream[], asked: URL, isOtherUser: boolean): CacheTarget {
   const [, name = '', ...segments] = asked.pathname.split('/')
   const upstream = upstreams.find((one) => one.name === name.toLowerCase())
   if (upstream === undefined) throw refused(asked, `its upstreams are ${upstreams.map((one) => `/${one.name}/`).join(', ')}`)
+  if (isOtherUser && hasToken(upstream) && upstream.takesCredentials !== true)
+    throw refused(
+      asked,
+      "the upstream's URL has a token, which is for root and the agent's user unless the option cache-credentials names it",
+    )
   // A base URL with a slash at its end gives a double slash in many clients.
   const rest = segments.join('/').replace(/^\/+/, '') + asked.search
   const named = { upstream, clientOrigin: asked.origin, isProxied: false }

@@ -13,12 +13,14 @@ import { isLoopbackHost } from '../../base/serving/guard.ts'
 import { readBody } from '../../base/serving/request-body.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import type { Budget } from '../../base/memory/memory-budget.ts'
+import { withoutTokens } from '../../../core/lib/secrets/token-like.ts'
 import { onAbort } from '../../base/waiting.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { registryHeadTimeoutMs } from '../../transfer/sources/http-source.ts'
 import { isPassing, isTlsOrProxyFault } from '../../transfer/sources/network-failure.ts'
 import { askedHeaders, forSeeds, without } from './cache-headers.ts'
 import { readTarget, refused, type CacheTarget } from './cache-target.ts'
+import { hasLogin, ownHeaders } from './client-credentials.ts'
 import { withMemory, type CacheOrigin, type Exchange } from './exchange.ts'
 import { FileNaming } from './file-naming.ts'
 import { HubAnswers } from './hub-answers.ts'
@@ -34,7 +36,7 @@ import { mayShare, RequestRelay } from './request-relay.ts'
 import { SeedClient } from './seeds/seed-client.ts'
 import { SeedService } from './seeds/seed-service.ts'
 import { UpstreamClient, type Question, type UpstreamAnswer } from './upstream-client.ts'
-import type { Upstream } from './upstream.ts'
+import { hasToken, type Upstream } from './upstream.ts'
 
 /** The events that feed the metrics. */
 export interface CacheObserver {
@@ -99,16 +101,16 @@ export class Cache {
 
   /** Answers a request, also when it fails. Never rejects. */
   async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { observer, budget } = this.#options
+    const { observer, budget, upstreams } = this.#options
     const left = this.#closingOf(request.socket)
     const release = this.#client.hold()
     let upstream = 'none'
     let status: number | undefined
     try {
-      const target = this.#targetOf(request)
+      const target = await this.#targetOf(request)
       upstream = target.upstream.name
       const loop = [request.headers['cdn-loop'] ?? [], this.#client.mark].flat().join(', ')
-      const own = { ...askedHeaders(request.headers), 'cdn-loop': loop }
+      const own = ownHeaders({ ...askedHeaders(request.headers), 'cdn-loop': loop }, target, upstreams.length === 1)
       const headers = this.#seeds.isNeeded(target) ? forSeeds(own) : own
       const gave: Exchange['gave'] = (from, bytes) => observer.gave(upstream, from, bytes)
       // An upstream's page must not run as a page of this machine.
@@ -136,15 +138,18 @@ export class Cache {
   }
 
   /** Errors: cache-refused, request-refused. */
-  #targetOf({ method = '', url = '/', headers, socket }: IncomingMessage): CacheTarget {
-    const { upstreams, isLoopback } = this.#options
+  async #targetOf({ method = '', url = '/', headers, socket }: IncomingMessage): Promise<CacheTarget> {
+    const { upstreams, isLoopback, isOwnUser } = this.#options
     const { host = 'localhost', origin, 'sec-fetch-site': site = 'none', 'cdn-loop': loop = '' } = headers
     if (origin !== undefined || site.endsWith('site') || (isLoopback && url.startsWith('/') && !isLoopbackHost(host)))
       throw fail('request-refused', { reason: 'it comes from a web page, or its Host header is not a loopback address' })
-    const target = readTarget(upstreams, { target: url, host, ownPort: socket.localPort })
+    const isOtherUser = isLoopback && upstreams.some(hasToken) && !(await isOwnUser(socket))
+    const target = readTarget(upstreams, { target: url, host, ownPort: socket.localPort, isOtherUser })
     if (loop.includes(this.#client.mark)) throw refused(target.url, "the agent's own request came back to it; check its proxy variables")
     requireDownload(method, target)
-    if (method === 'POST' && isHubLogin(target.url) && this.#seeds.isNeeded(target))
+    const hasSecret =
+      (method === 'POST' && isHubLogin(target.url)) || (target.upstream.takesCredentials !== true && hasLogin(target.index ?? target.url))
+    if (hasSecret && this.#seeds.isNeeded(target))
       throw refused(target.url, 'only seeds may reach this upstream, and no credential is passed to them')
     return target
   }
@@ -193,11 +198,20 @@ export class Cache {
   async #passOrStandIn(exchange: Exchange, got: UpstreamAnswer): Promise<void> {
     const { status } = got.answer
     try {
+      if (status === 401 && this.#isLoginWithheld(exchange))
+        throw refused(
+          exchange.target.url,
+          `it asks for a login, and the option cache-credentials does not name the upstream ${exchange.target.upstream.name}`,
+        )
       if (isPassing(status) && (await this.#standIn(exchange, `it answers with HTTP ${status}`))) return
       await this.#pass(exchange, await this.#standIns.keeping(exchange, got))
     } finally {
       got.answer.discard()
     }
+  }
+
+  #isLoginWithheld({ request, headers, target }: Exchange): boolean {
+    return request.headers.authorization !== undefined && headers['authorization'] === undefined && !this.#seeds.isNeeded(target)
   }
 
   /** Answers with the upstream's last answer. Returns false if there is none, or if the cluster has lost its bytes. */
@@ -228,7 +242,7 @@ export class Cache {
       await serve()
     } finally {
       if (response.headersSent) {
-        this.#staleAnswers.note(name, { path: target.url.pathname, code: 'source-failed', reason })
+        this.#staleAnswers.note(name, { path: withoutTokens(target.url.pathname), code: 'source-failed', reason })
         this.#options.observer.wasStale()
       } else for (const header of ['warning', 'age']) response.removeHeader(header)
     }
@@ -259,7 +273,7 @@ export class Cache {
 
   #log({ url = '' }: IncomingMessage, upstream: string, error: PolycastError): void {
     // The query string is left out of the log, because it may hold a signature.
-    const fields = { path: url.split('?')[0], code: error.code, reason: error.message }
+    const fields = { path: withoutTokens(url.split('?')[0]!), code: error.code, reason: error.message }
     if (error.code === 'internal') this.#options.log.error({ logCode: 'polycast-fault', ...fields }, 'a request to the cache failed')
     else this.#failures.note(upstream, fields)
   }

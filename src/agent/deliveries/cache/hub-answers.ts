@@ -34,7 +34,7 @@ export class HubAnswers {
     const file = target.index === undefined ? hubFileOf(answer.status, answer.headers) : undefined
     if (file === undefined) return undefined
     answer.discard()
-    return { ...file, headers: answeredHeaders(fileHeaders(answer.headers)) }
+    return { ...file, headers: answeredHeaders(fileHeaders(answer.headers)), isNamedElsewhere: answer.url.origin !== target.url.origin }
   }
 
   /** Returns the file that the hub has just granted for this request, if any. Each grant can be taken only once. */

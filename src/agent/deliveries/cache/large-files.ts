@@ -7,9 +7,11 @@
  * checked here too, before its last piece goes out.
  */
 import { hash } from 'node:crypto'
+import type { Socket } from 'node:net'
 import { FailureLog } from '../../base/serving/failure-log.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { remember } from '../../base/remember.ts'
+import { withoutTokens } from '../../../core/lib/secrets/token-like.ts'
 import { pause, unlessAborted, within } from '../../base/waiting.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { keyOfBytes } from '../contents/blobs/blob-key.ts'
@@ -19,13 +21,13 @@ import { readDirectly } from '../contents/blobs/passing-blob.ts'
 import type { ReadableBlob } from '../contents/blobs/resuming-blob.ts'
 import { planAnswer, serveBlob, type BlobAnswer } from '../contents/blobs/serve-blob.ts'
 import { readBlobKey } from '../contents/blobs/source-blob-key.ts'
-import { unsignedUrl } from '../contents/source-key.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../transfer/sources/http-source.ts'
 import { showUrl } from '../../transfer/sources/location.ts'
 import { readUpTo } from '../../transfer/sources/read-up-to.ts'
 import type { Source } from '../../transfer/sources/source.ts'
 import { credentialsOf, forWholeFile, without, type AnswerHeaders } from './cache-headers.ts'
+import { mayHaveSecret } from './client-credentials.ts'
 import { ClientRoom } from './client-room.ts'
 import { DeliveredFiles } from './delivered-files.ts'
 import type { Asking, Exchange } from './exchange.ts'
@@ -33,6 +35,7 @@ import type { NamedFile } from './file-naming.ts'
 import { sendWhole } from './passed-answer.ts'
 import type { SeedClient } from './seeds/seed-client.ts'
 import { headersAt } from './upstream-client.ts'
+import { hasToken } from './upstream.ts'
 
 export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
   readonly supply: BlobSupply
@@ -42,6 +45,10 @@ export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
   /** The room on the disk of the store. */
   readonly freeBytes: () => Promise<number>
   readonly seeds: SeedClient
+  /** Whether a client runs as root or as the agent's user. */
+  readonly isOwnUser: (socket: Socket) => Promise<boolean>
+  /** For other users an upstream must prove the digests that it names. A secured cluster locks its blobs, and an insecure one is open. */
+  readonly provesDigests: boolean
 }
 
 /** The age of an upstream's last answer, and the reason why it gives no new one. */
@@ -58,6 +65,8 @@ export interface LargeFile extends NamedFile {
   readonly headers: AnswerHeaders
   /** Set while the upstream is down. Only the cluster can give the bytes then. */
   readonly stale?: Staleness
+  /** Its digest comes from another origin, to which the upstream has redirected. */
+  readonly isNamedElsewhere?: boolean
 }
 
 type WantedFile = Omit<LargeFile, 'headers'>
@@ -66,6 +75,8 @@ const MAX_SPOILT = 1024
 const MAX_KEYS = 4096
 /** A file that has just changed is read only after this delay, ms. From then on, any further change gives it a different date. */
 const SETTLE_MS = 1000
+/** The wait for the proof of a file that still arrives, ms. The hub's client gives up after 10 s. */
+const PROOF_MS = 3000
 
 export class LargeFiles {
   readonly #parts: LargeFilesParts
@@ -118,7 +129,8 @@ export class LargeFiles {
     }
     try {
       const { clock, log } = this.#parts
-      const first = delivered ?? (mayStore ? await open() : undefined) ?? direct
+      const opened = delivered === undefined && mayStore ? await open() : undefined
+      const first = delivered ?? (opened && (await this.#ifGranted(exchange, file, opened, isHeld))) ?? direct
       const isToCheck = file.version === undefined && first.isVerified !== true
       const answer = { name, bypass, onBytes, clock, log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
       await serveBlob(response, first, answer, left)
@@ -132,11 +144,7 @@ export class LargeFiles {
 
   /** Reads a file for the cluster, and resolves once other members can get it. Errors: source-…, digest-mismatch, cancelled. */
   async fetch(asking: Asking, file: NamedFile): Promise<void> {
-    const blob = await this.#bring(asking, file)
-    // An error is ignored here, because the members that fetch the blob get it themselves.
-    void unlessAborted(blob.whole, asking.left)
-      .catch(() => undefined)
-      .finally(() => blob.release())
+    releaseWhenWhole(await this.#bring(asking, file), asking.left)
   }
 
   /** Opens the file for reading from the upstream, bypassing the cluster. */
@@ -146,6 +154,26 @@ export class LargeFiles {
     const { stale } = file
     if (stale !== undefined) return { ...direct, read: () => throwDown(asking, stale) }
     return seeds.isNeeded(asking.target) ? { ...direct, read: (...range) => seeds.read(asking, file, ...range) } : direct
+  }
+
+  /**
+   * Returns the blob if the client may have it. Another user could run an upstream that names the digest of a gated file. So that user gets
+   * the blob only if the upstream gives the bytes of its key. An upstream with TLS is the operator's choice, and is believed where that
+   * proof cannot be had at once.
+   */
+  async #ifGranted(exchange: Exchange, file: LargeFile, blob: ArrivingBlob, isHeld: boolean): Promise<ArrivingBlob | undefined> {
+    const { provesDigests, isOwnUser, clock } = this.#parts
+    const { request, target, left } = exchange
+    const isBelieved = target.url.protocol === 'https:' && file.isNamedElsewhere !== true && (!isHeld || file.stale !== undefined)
+    if (!provesDigests || file.version !== undefined || isBelieved || (await isOwnUser(request.socket))) return blob
+    const read = async (offset: number, length: number): Promise<Uint8Array> =>
+      (await readUpTo(blob.read(offset, offset + length, left))).subarray(0, length)
+    const keys = Promise.all([this.#keyOf(exchange, file, left), keyOfBytes(read, file.digest, file.totalBytes)])
+    // After a failure the upstream gives the file itself.
+    const isSame = keys.then(([shown, own]) => shown === own).catch(() => false)
+    if (await (isHeld ? isSame : within(clock, PROOF_MS, isSame))) return blob
+    releaseWhenWhole(blob, left)
+    return undefined
   }
 
   /** Undefined if the cluster cannot bring the file. Errors: digest-mismatch, source-changed, cancelled. */
@@ -207,7 +235,7 @@ export class LargeFiles {
       isForCache: true,
       size: totalBytes,
       ...(source && { source }),
-      isPublic: credentialsOf(sourceHeaders(exchange)) === '' && unsignedUrl(url.href) === url.href,
+      isPublic: credentialsOf(sourceHeaders(exchange)) === '' && !mayHaveSecret(url) && !hasToken(exchange.target.upstream),
       key: (reading) => this.#keyOf(exchange, file, reading),
     }
     const blob = await this.#parts.supply.open(order, signal)
@@ -218,7 +246,7 @@ export class LargeFiles {
 
   /** Logs that a file bypasses the cluster. */
   notePassed({ target }: Exchange, { code, message: reason }: Pick<PolycastError, 'code' | 'message'>): void {
-    this.#fallbacks.note(target.upstream.name, { path: target.url.pathname, code, reason })
+    this.#fallbacks.note(target.upstream.name, { path: withoutTokens(target.url.pathname), code, reason })
   }
 
   #sourceOf(exchange: Asking): Source {
@@ -240,6 +268,13 @@ function headersOf({ headers }: LargeFile): AnswerHeaders {
 /** The client's headers for reading the whole file. */
 export function sourceHeaders({ target, headers }: Asking): Readonly<Record<string, string>> {
   return forWholeFile(headersAt(target.url, target, headers))
+}
+
+function releaseWhenWhole(blob: ArrivingBlob, left: AbortSignal): void {
+  // An error is ignored here, because the clients that read the blob get it themselves.
+  void unlessAborted(blob.whole, left)
+    .catch(() => undefined)
+    .finally(() => blob.release())
 }
 
 function throwDown({ target }: Asking, { reason }: Staleness): never {

@@ -5,14 +5,16 @@ import type { Duplex } from 'node:stream'
 import { closeGently, listen } from '../../base/serving/listen.ts'
 import { formatAddress, isLoopback, parseListenAddress } from '../../base/addresses.ts'
 import { asPolycastError } from '../../base/errors.ts'
+import { withoutTokens } from '../../../core/lib/secrets/token-like.ts'
 import type { Cache, CacheOptions } from './cache.ts'
-import { parseUpstream } from './upstream.ts'
+import { isNamed, parseUpstream } from './upstream.ts'
 
 export interface StartCacheOptions extends Omit<CacheOptions, 'upstreams' | 'isLoopback' | 'replicas'> {
-  /** The validated values of the options cache-bind, cache and cache-via-seeds. */
+  /** The validated values of the options cache-bind, cache, cache-via-seeds and cache-credentials. */
   readonly address: string
   readonly upstreams: readonly string[]
   readonly viaSeeds: readonly string[]
+  readonly credentialsTo: readonly string[]
   /** The result of `startReplicas`. */
   readonly replicas: () => Promise<CacheOptions['replicas']>
 }
@@ -42,7 +44,11 @@ export async function startCache(options: StartCacheOptions): Promise<CacheServi
   const upstreams = options.upstreams
     .map(parseUpstream)
     .filter((upstream) => typeof upstream !== 'string')
-    .map((upstream) => ({ ...upstream, isViaSeeds: options.viaSeeds.some((name) => name === '*' || name === upstream.name) }))
+    .map((upstream) => ({
+      ...upstream,
+      isViaSeeds: isNamed(upstream, options.viaSeeds),
+      takesCredentials: isNamed(upstream, options.credentialsTo),
+    }))
   let loading: Promise<Cache> | undefined
   const load = (): Promise<Cache> =>
     (loading ??= Promise.all([import('./cache.ts'), options.replicas()]).then(
@@ -72,7 +78,7 @@ export async function startCache(options: StartCacheOptions): Promise<CacheServi
   log.info({ address, upstreams: upstreams.map(({ name }) => name) }, 'listening for downloads of models and packages')
   return {
     address,
-    upstreams: Object.fromEntries(upstreams.map(({ name, url }) => [name, url.href])),
+    upstreams: Object.fromEntries(upstreams.map(({ name, url }) => [name, url.origin + withoutTokens(url.pathname)])),
     async close(graceMs) {
       await closeGently(server, graceMs)
       // A failure to load has been logged.

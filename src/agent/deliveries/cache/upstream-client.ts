@@ -15,6 +15,7 @@ import { TransientError } from '../../transfer/sources/network-failure.ts'
 import { Outages } from '../../transfer/sources/outages.ts'
 import { harmless, type RequestHeaders } from './cache-headers.ts'
 import { pathFor, type CacheTarget } from './cache-target.ts'
+import { hasLogin } from './client-credentials.ts'
 import { hubFileOf } from './hub.ts'
 
 export interface Question {
@@ -94,7 +95,9 @@ export class UpstreamClient {
         url = redirected(client, url, location)
         // A redirect within the upstream goes to the client, which needs the new URL to resolve relative links.
         const isMove = redirects === 0 && !isHubFile && target.index === undefined && pathFor(target, url) !== undefined
-        if (isMove && question.followsAll !== true) return { answer, hubHeaders, next: url }
+        // A member would refuse to pass the token of such a redirect back to the seed.
+        const isFollowed = question.followsAll === true || (target.upstream.isViaSeeds === true && hasLogin(url))
+        if (isMove && !isFollowed) return { answer, hubHeaders, next: url }
       }
       throw new TransientError(`it redirects more than ${client.maxRedirects} times`)
     } catch (error) {

@@ -76,9 +76,9 @@ const SEALED_TIMEOUT_MS = 40_000
 /** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
 export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
 
-/** What a seed of a secured cluster reads for members, beside public addresses. */
+/** The URLs that a seed of a secured cluster reads for members, beside public addresses. */
 export interface MemberReads {
-  /** The hosts that any member may name (host-list.ts). */
+  /** The hosts that any member may name (listed-hosts.ts). */
   sources(): string
   /** Whether a token has signed that this member asks for this URL. Such a URL may name any host. */
   isOfToken(url: string, member: string, signed: unknown): boolean

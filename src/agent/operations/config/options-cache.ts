@@ -19,6 +19,14 @@ export const CACHE_OPTIONS = {
     summary: 'an upstream of the cache that only seeds may reach, or * for all; may be repeated',
     doc: 'A member asks these upstreams through a seed, and needs no way out of its own. Set it on seeds and members alike, with the same URLs in the option cache. No credential is passed to a seed, so members get only public files from these upstreams.',
   },
+  cacheCredentials: {
+    key: 'cache-credentials',
+    kind: 'upstream-names',
+    default: [],
+    placeholder: 'NAME',
+    summary: 'an upstream of the cache that gets the logins of clients, or * for all; may be repeated',
+    doc: "All upstreams share the cache's host name, so a tool sends the password in ~/.netrc with its requests for each of them. The cache passes the headers Authorization and Cookie only to the upstreams named here. No name is needed if the cache has a single upstream, for the token of Hugging Face, and for clients that use the cache as a proxy. The upstreams named here may get each other's logins. If the path of an upstream holds a token, other users than root and the agent's own can use it only if it is named here.",
+  },
   cacheBind: {
     key: 'cache-bind',
     kind: 'address',

@@ -2,7 +2,7 @@
 import { isSeedBy } from '../../cluster/membership/member.ts'
 import { join } from 'node:path'
 import { isLoopback } from '../../base/addresses.ts'
-import { parseUpstream } from '../../deliveries/cache/upstream.ts'
+import { isNamed, parseUpstream } from '../../deliveries/cache/upstream.ts'
 import { portOf } from '../../transfer/sources/location.ts'
 import type { AgentConfig } from './options.ts'
 import { limitsAt } from './timed-rates.ts'
@@ -105,7 +105,7 @@ export function s3Settings(config: AgentConfig): S3Settings {
 export function memberSources({ memberSources: listed, s3Endpoint, cache, cacheViaSeeds }: AgentConfig): string {
   const { AWS_ENDPOINT_URL_S3: ofS3, AWS_ENDPOINT_URL: ofAws, HF_ENDPOINT: hub = '' } = process.env
   const upstreams = cache.map(parseUpstream).filter((upstream) => typeof upstream !== 'string')
-  const viaSeeds = upstreams.filter(({ name }) => cacheViaSeeds.includes('*') || cacheViaSeeds.includes(name))
+  const viaSeeds = upstreams.filter((upstream) => isNamed(upstream, cacheViaSeeds))
   const servers = [s3Endpoint || ofS3 || ofAws || '', hub, ...viaSeeds.map(({ url }) => url.href)]
   const urls = servers.flatMap((server) => URL.parse(server.includes('://') ? server : `https://${server}`) ?? [])
   return [listed, ...urls.map((url) => `${url.hostname}:${portOf(url)}`)].join(',')

@@ -13,6 +13,7 @@ import { loadConfig } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { readArguments, type AgentSettings } from './agent-settings.ts'
 import { logFileIn } from '../startup/background-log.ts'
+import { ARGUMENTS_VARIABLE, revealedArguments } from '../../../core/lib/secrets/hidden-arguments.ts'
 
 export interface AgentHolder {
   readonly pid: number
@@ -29,7 +30,7 @@ export function findAgentHolder(directory: string, answeringPid?: number): Agent
   try {
     const pid = findHolder(directory)
     if (pid === undefined) return undefined
-    const args = agentArguments(wordsOf(pid, 'cmdline'))
+    const args = argumentsOf(pid)
     return args !== undefined || pid === answeringPid ? { pid, args } : undefined
   } catch (error) {
     if (errnoOf(error) === 'ENOENT') return undefined
@@ -45,7 +46,7 @@ export function findAgentHolder(directory: string, answeringPid?: number): Agent
 export function findOrphan(directory: string): AgentHolder | undefined {
   for (const pid of existsSync('/proc/self') ? readdirSync('/proc').map(Number) : []) {
     if (linkOf(pid, 'fd/1') !== `${logFileIn(directory)} (deleted)` || linkOf(pid, 'ns/net') !== linkOf(process.pid, 'ns/net')) continue
-    const args = agentArguments(wordsOf(pid, 'cmdline'))
+    const args = argumentsOf(pid)
     if (args !== undefined && findAgentHolder(directory)?.pid !== pid) return { pid, args }
   }
   return undefined
@@ -83,7 +84,11 @@ export async function startOf({ pid, args }: AgentHolder): Promise<{ settings: A
   if (args === undefined || given === undefined || directory === undefined) return undefined
   process.chdir(statSync(directory, { throwIfNoEntry: false })?.isDirectory() === true ? directory : '/')
   // The variables of this command must not reach the agent.
-  const environment = { ...Object.fromEntries(Object.keys(process.env).map((name) => [name, undefined])), ...variablesOf(pid) }
+  const environment = {
+    ...Object.fromEntries(Object.keys(process.env).map((name) => [name, undefined])),
+    ...variablesOf(pid),
+    [ARGUMENTS_VARIABLE]: undefined,
+  }
   return { settings: { args, environment }, config: (await loadConfig({ ...given, environment })).config }
 }
 
@@ -110,6 +115,11 @@ export function restartObstacle({ pid }: AgentHolder): { reason: string; remedy:
       remedy: 'let the script end with: polycast restart &',
     }
   return undefined
+}
+
+function argumentsOf(pid: number): readonly string[] | undefined {
+  const shown = agentArguments(wordsOf(pid, 'cmdline'))
+  return shown && revealedArguments(shown, variablesOf(pid)[ARGUMENTS_VARIABLE])
 }
 
 function wordsOf(pid: number, file: 'cmdline' | 'environ'): string[] {

@@ -6,6 +6,7 @@ import { explainError, fromErrno } from '../../base/errno.ts'
 import { asLines, fail } from '../../base/errors.ts'
 import { logFileIn, logSince } from '../startup/background-log.ts'
 import type { AgentSettings } from './agent-settings.ts'
+import { hiddenArguments } from '../../../core/lib/secrets/hidden-arguments.ts'
 import { ownCommand } from './own-command.ts'
 
 const MAX_SHOWN_CHARACTERS = 2000
@@ -25,8 +26,9 @@ export async function startInBackground<T>(
   const log = await open(path, 'a', 0o600).catch((error: unknown) => Promise.reject(fromErrno(error, { doing: 'data-dir', path })))
   const { size } = await log.stat()
   const [program, ...script] = ownCommand()
-  const agent = spawn(program, [...script, 'agent', ...args], {
-    env: { ...process.env, ...environment },
+  const hidden = hiddenArguments(args)
+  const agent = spawn(program, [...script, 'agent', ...hidden.args], {
+    env: { ...process.env, ...environment, ...hidden.variables },
     detached: true,
     stdio: ['ignore', log.fd, log.fd],
   })

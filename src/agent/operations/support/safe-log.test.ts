@@ -63,6 +63,8 @@ test('running text loses users, queries, tokens and keys, and keeps names of thi
     'user:MARKER@proxy:3128 refused',
     'GET /bucket/key?Policy=MARKER failed',
     'https://host/a#MARKER',
+    'https://host/MARKER/shop/app.tar?a=b/c',
+    'https://host/t/MARKER/',
     'https://host/a?mail=a@b&k=MARKER',
     'pc1.MARKERaaaaaaaaaaaaaaaaaaaaaaaa and pca1.MARKERaaaaaaaaaaaaaaaaaa.MARKER',
     `"MARKER${'a'.repeat(37)}="`,
@@ -72,7 +74,7 @@ test('running text loses users, queries, tokens and keys, and keeps names of thi
   ])
     assert.doesNotMatch(safeText(text), /MAR|KE#?R/, text)
   for (const text of [
-    'https://registry.example:5000/v2/app@sha256:0123',
+    'https://registry.example:5000/app@sha256:0123',
     'Did you mean tags?',
     'The option advertise names another address.',
     'at read (file:///opt/node_modules/@napi-rs/index.js:1:2)',

@@ -1,6 +1,6 @@
 /**
- * Frees running text of secrets, for an archive that leaves the machine. It is stricter than the log's own scrubbing: every query of a URL
- * goes, whatever its parameters are called. Only text from a list of fields gets here at all (safe-log.ts).
+ * Frees running text of secrets, for an archive that leaves the machine. It is stricter than the log's own scrubbing: a URL keeps only
+ * its host and its last name. Only text from a list of fields gets here at all (safe-log.ts).
  */
 import { ERRORS } from '../../base/error-table.ts'
 import { scrubText } from '../../base/monitoring/log-scrub.ts'
@@ -10,6 +10,9 @@ export const LEFT_OUT = '[left out]'
 /** Tokens of Polycast, private keys, keys in base64, ids of AWS keys, and JSON web tokens. */
 const KNOWN_FORMS =
   /\bpc[a-z]?\d\.[\w.-]{16,}|-----BEGIN [A-Z ]*KEY-----[^]*|[A-Za-z0-9+/]{22,}={1,2}(?![\w/=])|\bA[KS]IA[A-Z0-9]{12,}|\beyJ[\w-]+\.[\w.-]+/g
+
+/** The part of a URL between its host and its last name. Some servers take a token there. A `file:` URL has no host, and stays. */
+const FOLDERS = /(:\/\/[^/]+)\/.*\//
 
 /**
  * The errors of the configuration quote values, which may be the commands of hooks. Each is known by the words around its first
@@ -21,7 +24,9 @@ const CONFIG_ERRORS = Object.entries(ERRORS)
 
 /** The text without secrets, cut to 8 Ki characters. */
 export function safeText(text: string): string {
-  return scrubText(withoutConfigValues(text)).replace(KNOWN_FORMS, LEFT_OUT).replace(/\S+/g, safeWord)
+  return scrubText(withoutConfigValues(text))
+    .replace(KNOWN_FORMS, LEFT_OUT)
+    .replace(/\S+/g, (word) => safeWord(word).replace(FOLDERS, '$1/…/'))
 }
 
 /** A JSON document with each of its texts made safe. */

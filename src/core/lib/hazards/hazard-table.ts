@@ -268,10 +268,9 @@ export const HAZARDS = {
   // Models and packages.
   'index-replaced': {
     check: '`cache env` would replace a private index of pip, uv, npm or Hugging Face by another one.',
-    message:
-      '{place} names the source {origin}. The variables would replace it by {upstream}, which may have other packages of the same names.',
-    advice: 'To keep it, make it the upstream {name} in the option cache.',
-    allowed: 'prints the variables anyway',
+    message: '{place} names the source {origin}. Its tool gets no variable, because {upstream} may have other packages of the same names.',
+    advice: 'To cache it, make it the upstream {name} in the option cache.',
+    allowed: "prints that tool's variables too",
   },
 } as const
 

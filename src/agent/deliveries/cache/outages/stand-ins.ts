@@ -8,7 +8,6 @@
  */
 import { hash } from 'node:crypto'
 import { parseRange } from '../../../base/serving/range-header.ts'
-import { unsignedUrl } from '../../contents/source-key.ts'
 import { readHead, writeHead, type WrittenHead } from '../written-head.ts'
 import {
   credentialsOf,
@@ -23,6 +22,7 @@ import {
   type RequestHeaders,
 } from '../cache-headers.ts'
 import { pathFor } from '../cache-target.ts'
+import { mayHaveSecret } from '../client-credentials.ts'
 import type { Exchange } from '../exchange.ts'
 import type { FileNaming, NamedFile } from '../file-naming.ts'
 import { atCommit } from '../hub.ts'
@@ -59,11 +59,6 @@ type Bring = (key: string) => Promise<void>
 const KEPT_STATUSES = [200, 401, 403, 404, 410, 451]
 /** The most media types of a request that are looked up one by one. Each lookup costs a call to the replicas. */
 const MAX_TYPES = 8
-/**
- * The names of query parameters that keep an answer on its node. A secret under another name still opens the answer to nobody else, because
- * the query is part of the key.
- */
-const SECRET_PARAMETER = /auth|token|key|cookie|secret|passw|session|credential|jwt|sig|-api$/i
 
 export class StandIns {
   readonly #replicas: AnswerReplicas
@@ -83,7 +78,8 @@ export class StandIns {
     if (!this.#applies(exchange) || !(isKept || answer.status === 304)) return got
     const slot = await this.#slotOf(exchange, exchange.request.method!)
     const isTooLong = exchange.request.method === 'GET' && Number(answer.headers['content-length']) > MAX_BODY_BYTES
-    if (!mayBeStored(answer.headers) || isTooLong) await this.#keep(slot, {})
+    // A redirect would bring its secret to the disk.
+    if (!mayBeStored(answer.headers) || isTooLong || (next !== undefined && mayHaveSecret(next))) await this.#keep(slot, {})
     else if (answer.status === 304) await this.#renew(exchange, slot)
     else if (next !== undefined) await this.#keep(slot, factsOf(exchange, got))
     else {
@@ -127,9 +123,9 @@ export class StandIns {
 
   async #slotOf(exchange: Exchange, method: string, url: URL = exchange.target.url): Promise<Slot> {
     const owner = await this.#naming.hashOf(ownerOf(exchange), url.origin)
-    const isSigned = unsignedUrl(url.href) !== url.href || [...url.searchParams.keys()].some((name) => SECRET_PARAMETER.test(name))
     const key = hash('sha256', JSON.stringify(['polycast answer 1', method, url.href, typesOf(exchange), owner]))
-    return { key, isPrivate: owner !== '' || isSigned }
+    // A secret under an unknown name still opens the answer to nobody else, because the query is part of the key.
+    return { key, isPrivate: owner !== '' || mayHaveSecret(url) }
   }
 
   async #keep(slot: Slot, facts: Omit<AnswerFacts, 'isPrivate'>): Promise<void> {

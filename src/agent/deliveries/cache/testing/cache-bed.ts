@@ -66,6 +66,9 @@ export interface MemberOptions {
   readonly name?: string
   readonly staleMs?: number
   readonly viaSeeds?: readonly string[]
+  readonly credentialsTo?: readonly string[]
+  /** Its clients run as another user than the agent. */
+  readonly isOfOtherUser?: boolean
   readonly maxTellingMembers?: number
 }
 
@@ -91,7 +94,15 @@ export async function cacheFor(
   t: TestContext,
   upstreams: Record<string, string | URL>,
   source: HttpSourceOptions = {},
-  { cluster, name = 'a', staleMs = STALE_MS, viaSeeds = [], maxTellingMembers }: MemberOptions = {},
+  {
+    cluster,
+    name = 'a',
+    staleMs = STALE_MS,
+    viaSeeds = [],
+    credentialsTo = [],
+    isOfOtherUser = false,
+    maxTellingMembers,
+  }: MemberOptions = {},
 ): Promise<CacheBed> {
   const { nodes, clock, supplies } = cluster ?? (await clusterFor(t))
   const node = await nodes.start(name, name.startsWith('seed') ? { role: 'seed' } : {})
@@ -117,6 +128,9 @@ export async function cacheFor(
     ...shared,
     replicas,
     viaSeeds,
+    credentialsTo,
+    isOwnUser: async () => !isOfOtherUser,
+    provesDigests: true,
     address: '127.0.0.1:0',
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),
     source: { retries: 1, retryPauseMs: 1, ...source },

@@ -10,9 +10,9 @@
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
 import { fail } from '../../../base/errors.ts'
-import { isListed } from '../host-list.ts'
 import { ofProxy } from '../network-failure.ts'
 import { bareHost, decodePercent, portOf } from '../location.ts'
+import { isListed } from './listed-hosts.ts'
 
 /** The proxy settings as text. Empty means none. */
 export interface ProxySettings {

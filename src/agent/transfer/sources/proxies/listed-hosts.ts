@@ -1,6 +1,6 @@
 /** Lists of hosts in the form of `no_proxy`: names, addresses and networks, each with an optional port, between commas or blanks. */
 import { BlockList, isIP } from 'node:net'
-import { bareHost } from './location.ts'
+import { bareHost } from '../location.ts'
 
 /** Whether a list has a host, which is a name or an address without brackets. */
 export function isListed(host: string, port: number, list: string): boolean {
