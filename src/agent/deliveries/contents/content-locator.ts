@@ -78,7 +78,7 @@ export type MayHave = (found: OpenResult, asked: string, member: string, fixedTa
 
 /** The URLs that a seed of a secured cluster reads for members, beside public addresses. */
 export interface MemberReads {
-  /** The hosts that any member may name (listed-hosts.ts). */
+  /** The hosts that any member may name (host-matching.ts). */
   sources(): string
   /** Whether a token has signed that this member asks for this URL. Such a URL may name any host. */
   isOfToken(url: string, member: string, signed: unknown): boolean

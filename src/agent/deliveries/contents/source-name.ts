@@ -73,10 +73,12 @@ export function hasQuery(url: string): boolean {
 /** A source as it may be written down. */
 export function withoutHeaders(source: SourceName): RecordedSource {
   if (source.kind !== 'url') return source
-  const { kind, headers, key, hub } = source
+  const { kind, headers, hub } = source
   const url = hasQuery(source.url) ? loggable(source.url) : source.url
   const { credentials, ...s3 } = source.s3 ?? {}
   const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined || hasQuery(source.url)
+  // Only a source that can be read again needs its key, which may be another URL with a query.
+  const key = hasHeaders ? undefined : source.key
   return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }), ...(hub && { hub }) }
 }
 

@@ -265,8 +265,10 @@ function checkTogether(config: AgentConfig, where: (name: OptionName) => string,
   if (!config.isInsecure && !isLoopback(cacheHost) && cacheHost !== 'localhost')
     throw refuse('cacheBind', 'anyone on the network could reach the upstreams through this machine; the option insecure allows that')
   const isUpstream = (name: string): boolean => config.cache.some((one) => one.split('=')[0]!.trim().toLowerCase() === name)
-  const unknown = config.cacheViaSeeds.find((name) => name !== '*' && !isUpstream(name))
-  if (unknown !== undefined) throw refuse('cacheViaSeeds', `the option cache has no upstream named ${unknown}`)
+  for (const option of ['cacheViaSeeds', 'cacheCredentials'] as const) {
+    const unknown = config[option].find((name) => name !== '*' && !isUpstream(name))
+    if (unknown !== undefined) throw refuse(option, `the option cache has no upstream named ${unknown}`)
+  }
   if (config.playBind !== '' && config.playStreams.length + config.playTopics.length === 0)
     throw refuse('playBind', "it would serve nothing; name streams in play-streams ('*' is all of them), or topics in play-topics")
   if (!isSecured && !config.isInsecure && config.multicast && config.encryptKeyFile === '')

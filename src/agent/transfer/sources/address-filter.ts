@@ -10,7 +10,7 @@ import { lookup } from 'node:dns/promises'
 import { BlockList, isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { isLoopback, isUnspecified } from '../../base/addresses.ts'
-import { isListed } from './proxies/listed-hosts.ts'
+import { isListed } from './proxies/host-matching.ts'
 import { bareHost, portOf } from './location.ts'
 
 /** Decides on one resolved address (IPv4 or IPv6, as text). */

@@ -81,7 +81,10 @@ export function printable(text: string): string {
   // A password may hold a bare slash or `@`, which is often the reason why its URL is refused.
   const begin = text.indexOf('//') + 2
   const bare = begin < 2 ? text : text.slice(0, begin) + text.slice(Math.max(begin, text.lastIndexOf('@') + 1))
-  return bare.slice(0, 200).replaceAll(/\p{Cc}/gu, '?')
+  return bare
+    .replace(/\?.+/s, '?…')
+    .slice(0, 200)
+    .replaceAll(/\p{Cc}/gu, '?')
 }
 
 /** Percent-decoded where that is possible, else as it stands: a password may hold a bare `%`. */

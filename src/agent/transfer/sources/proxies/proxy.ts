@@ -12,7 +12,7 @@
 import { fail } from '../../../base/errors.ts'
 import { ofProxy } from '../network-failure.ts'
 import { bareHost, decodePercent, portOf } from '../location.ts'
-import { isListed } from './listed-hosts.ts'
+import { isListed } from './host-matching.ts'
 
 /** The proxy settings as text. Empty means none. */
 export interface ProxySettings {
