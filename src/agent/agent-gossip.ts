@@ -45,6 +45,7 @@ export function createGossip(context: AgentContext, parts: GossipParts): GossipC
   const log = context.log('gossip')
   const gossip = new GossipClient({
     wasRevoked: (name) => access?.orders.revokedForMs(name) !== undefined,
+    signatures: access?.events,
     thread: context.gossipThread,
     version: context.version,
     worker: {
@@ -137,6 +138,7 @@ export function startHandlers(context: AgentContext, gossip: GossipClient, envir
     log: context.log('gossip'),
     onCall: (result) => context.metrics.add('polycast_event_handler_calls_total', 1, { result }),
   })
+  gossip.hasHandler = (key) => handlers.has(key)
   context.onStop('event handlers', () => handlers.close())
   return handlers
 }

@@ -15,7 +15,6 @@ import type { TrustOffice } from './security/trust/trust-office.ts'
 import type { Node } from './cluster/node/node.ts'
 import type { AgentContext } from './agent-context.ts'
 import { unusedClusterKeys } from './operations/startup/directory-checks.ts'
-import type { Inventory } from './cluster/inventory/inventory.ts'
 
 /** Errors: data-dir-unusable. */
 export async function openAccess(context: AgentContext, material: TrustMaterial): Promise<AgentAccess> {
@@ -34,7 +33,12 @@ export async function openAccess(context: AgentContext, material: TrustMaterial)
         'in a secured cluster no option or tag decides whether a machine is a seed; use polycast seed add or remove',
       )
   const takesFromMembers = (): boolean => context.config.ordersFrom === 'members'
-  return new AgentAccess(dataDirectory, material, { now: () => Date.now() + (host?.clockOffsetMs ?? 0), takesFromMembers })
+  const takesEventsFromMembers = (): boolean => context.config.eventsFrom === 'members'
+  return new AgentAccess(dataDirectory, material, {
+    now: () => Date.now() + (host?.clockOffsetMs ?? 0),
+    takesFromMembers,
+    takesEventsFromMembers,
+  })
 }
 
 /** Returns the configured key file. If there is none, a secured node falls back to the file of its API token. */
@@ -47,7 +51,6 @@ export interface TrustParts {
   readonly dataPlane: AgentDataPlane
   readonly gossip: GossipClient
   readonly node: Node
-  readonly inventory: Inventory
   readonly onSeedRole: (isSeed: boolean) => Promise<void>
   /** Called on a limited member with the tags of each new certificate. */
   readonly onGivenTags: (tags: Readonly<Record<string, string>>) => void
@@ -73,11 +76,13 @@ export class AgentTrust {
       node: { calls },
       onSeedRole,
     } = parts
-    const [{ CertificateRenewer }, { serveReachTrials }] = await Promise.all([
+    const [{ CertificateRenewer }, { serveReachTrials }, { serveClock }] = await Promise.all([
       import('./security/trust/certificate-renewer.ts'),
       import('./security/trust/reach-trial.ts'),
+      import('./security/trust/member-clocks.ts'),
     ])
     serveReachTrials(calls, gossip, dataPlane)
+    access.events.askTime = serveClock(calls, systemClock)
     calls.handleOnceLoaded(['seed.steer'], async () => {
       const { serveSteering } = await import('./security/trust/steering.ts')
       serveSteering({ gossip, calls, clock: systemClock }, () => renewer.issuer.material())
@@ -97,7 +102,7 @@ export class AgentTrust {
         return { bind: isUnspecified(httpBind) || isLoopback(httpBind) ? undefined : httpBind, names: apiAliases }
       },
     })
-    context.onStop('trust', () => renewer.close())
+    context.onStop('trust', () => Promise.all([renewer.close(), access.events.close()]))
     return new AgentTrust(context, parts, renewer)
   }
 
@@ -152,10 +157,6 @@ export class AgentTrust {
     ])
     const machines = { joinedMachines: (name?: string) => joinedMachines(records, Date.now(), name), tokenTags: () => tokens.tagsByToken() }
     void context.joined.then(() => new InventoryKeeper({ ...node, ...machines }))
-    gossip.onPrune((name) => {
-      // The machine then stays in the inventory, and the command can be repeated.
-      this.#parts.inventory.retire(name).catch(() => undefined)
-    })
     return tokens
   }
 }

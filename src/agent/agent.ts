@@ -245,6 +245,7 @@ class RunningAgent implements Agent {
     const services = this.#services
     // The handlers start before gossip, so that they miss no event.
     if (temporary === undefined) this.#handlers = startHandlers(context, gossip, this.#commandEnvironment)
+    gossip.inventory = services.deliveries.inventory
     gossip.carryPayloads(services.deliveries.payloads, config.eventPayloadLimitBytes)
     gossip.onMoved((address) => {
       // If the worker has ended, `onFatal` reports that.
@@ -316,7 +317,6 @@ class RunningAgent implements Agent {
         dataPlane,
         gossip,
         node,
-        inventory: deliveries.inventory,
         onSeedRole: announce,
         onGivenTags,
       })

@@ -87,7 +87,7 @@ test('limited members only receive', async (all) => {
   const limitedToken = async (...flags: string[]): Promise<string> =>
     tokenIn(await ok(hq, 'token', 'create', '--limited', '--tag', 'role=till', ...topics, ...flags))
   const [token, bareToken] = await Promise.all([limitedToken('--allow', 'cache,images'), limitedToken()])
-  const admin = (await ok(hq, 'token', 'create', '--role', 'admin')).trim()
+  const admin = (await ok(hq, 'token', 'create', '--role', 'admin', '--name', 'operator')).trim()
   const adminFlags = ['--token-file', await cluster.file('admin', Buffer.from(admin))]
   const add = async (name: string, by: string, ...flags: string[]): Promise<Agent> => {
     const joined = await runCli('join', hq.swarm, '--token', by, '--data', dataOf(name), '--name', name)
@@ -135,9 +135,12 @@ test('limited members only receive', async (all) => {
   })
 
   await all.test('their handlers run, and learn the sender', async () => {
-    assert.equal((await ok(laptop, 'query', 'who', ...PATIENT)).match(/asked by laptop/g)?.length, 6)
-    for (const sender of [hq, laptop])
-      assert.equal((await ok(sender, 'event', 'hi', sender.name, '--report', '--json', ...PATIENT)).match(/"done"/g)?.length, 6)
+    assert.equal((await ok(laptop, 'query', 'who', ...PATIENT, ...adminFlags)).match(/asked by operator/g)?.length, 6)
+    for (const [sender, signer, flags] of [
+      [hq, 'hq', []],
+      [laptop, 'operator', adminFlags],
+    ] as const)
+      assert.equal((await ok(sender, 'event', 'hi', signer, '--report', '--json', ...PATIENT, ...flags)).match(/"done"/g)?.length, 6)
   })
 
   await all.test('they use the topics of their token', async () => {

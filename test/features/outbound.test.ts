@@ -22,7 +22,8 @@ async function listed(at: Agent, name: string) {
 test('outbound members are full members', async (all) => {
   const cluster = await Cluster.open(all)
   const secured = new SecuredCluster(cluster)
-  const flags = ['--orders-from', 'members', '--event-handler', 'query:who=echo $SERF_SELF_NAME', '--event-handler', 'user:hello=true']
+  const fromMembers = ['--orders-from', 'members', '--events-from', 'members']
+  const flags = [...fromMembers, '--event-handler', 'query:who=echo $SERF_SELF_NAME', '--event-handler', 'user:hello=true']
   const s1 = await cluster.start('s1', { flags, dataDirectory: await secured.directory('s1', 'seed') })
   const outbound = async (name: string, site: string, seed: Agent): Promise<Agent> => {
     const start = await secured.outbound(name, site, [seed.swarm])
@@ -187,7 +188,7 @@ test('a lone seed remembers its outbound members over a restart, and keeps its l
   const second = await cluster.start('second', await secured.outbound('second', 'a', [seed.swarm]))
   await until('the second is refused', () => second.logged('which is its limit').length > 0)
   assert.match((await second.cli('status')).stdout, /no link to a seed: the seed seed has 1 outbound members/)
-  assert.match((await second.cli('event', 'hello')).stderr, /no link to a seed/)
+  assert.match((await second.cli('event', 'hello', '--to', 'second')).stderr, /no link to a seed/)
   for (const command of ['status', 'doctor']) {
     const { stdout } = await second.cli(command, '--json')
     assert.match(stdout, /which is its limit/)

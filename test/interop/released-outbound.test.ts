@@ -10,9 +10,16 @@ test('an older seed works beside outbound members, and is reported as too old', 
   const secured = new SecuredCluster(cluster)
   const flags = ['--orders-from', 'members']
   const old = await cluster.start('old', { main: programOf(VERSION_0_3), flags, dataDirectory: await secured.directory('old', 'seed') })
-  const seed = await cluster.start('seed', { join: [old], flags, dataDirectory: await secured.directory('seed', 'seed') })
-  const outbound = async (name: string, site: string, swarm: typeof seed.swarm) =>
-    cluster.start(name, await secured.outbound(name, site, [swarm]))
+  const fromMembers = ['--events-from', 'members']
+  const seed = await cluster.start('seed', {
+    join: [old],
+    flags: [...flags, ...fromMembers],
+    dataDirectory: await secured.directory('seed', 'seed'),
+  })
+  const outbound = async (name: string, site: string, swarm: typeof seed.swarm) => {
+    const start = await secured.outbound(name, site, [swarm])
+    return cluster.start(name, { ...start, flags: [...start.flags, ...fromMembers] })
+  }
   const [shop, stuck] = await Promise.all([outbound('shop', 'a', seed.swarm), outbound('stuck', 'b', old.swarm)])
   await until('it is told what to upgrade', () => stuck.logged('old takes no outbound members: upgrade it').length > 0)
   await stuck.end('SIGTERM')

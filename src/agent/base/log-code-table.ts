@@ -316,6 +316,19 @@ export const LOG_CODES = {
     advice: 'Fix the cause in the field reason, and send the event again. The option event-payload-limit may be too low here.',
     page: 'docs/reference/configuration.md#event-payload-limit',
   },
+  'retirement-not-recorded': {
+    level: 'warn',
+    meaning: 'This machine has left its secured cluster while no seed answered, so deliveries still expect it.',
+    advice: 'Run polycast forget with its name at a seed.',
+    page: 'docs/operating/cluster.md#stop-or-remove-a-machine',
+  },
+  'event-signer-refused': {
+    level: 'warn',
+    meaning: 'An event or a query has run no handler here, because neither a seed nor an admin token has signed it just now.',
+    advice:
+      'Send it at a seed of 0.7.0 or later, or with an admin token. With events-from: members, every member can run the handlers here.',
+    page: 'docs/messages.md#who-may-send',
+  },
   'handler-failed': {
     level: 'warn',
     meaning: 'An event handler has failed or was killed. The fields reason and output have the details.',

@@ -48,6 +48,7 @@ export type GossipInput =
       readonly canCoalesce: boolean
       readonly wantsReport: boolean
       readonly sender?: string | undefined
+      readonly proof?: Uint8Array | undefined
     }
   /** Send bytes to all other Polycast nodes, by the trees only. A notice is not an event. Versions without notices just pass it on. */
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
@@ -141,14 +142,14 @@ export class GossipMachine {
   handle(input: GossipInput, now: number): void {
     switch (input.type) {
       case 'event': {
-        const { event, name, payload, canCoalesce, wantsReport, sender } = input
+        const { event, name, payload, canCoalesce, wantsReport, sender, proof } = input
         if (wantsReport && !this.broadcast.canReport) {
           const reason = 'too many event reports are in progress: wait for one to finish, or send the event without a report'
           this.#outputs.push({ type: 'rejected', input: 'event', reason, query: undefined })
           break
         }
         this.#sending = { event, wantsReport }
-        this.serf.handle({ type: 'event', name, payload, canCoalesce, sender }, now)
+        this.serf.handle({ type: 'event', name, payload, canCoalesce, sender, proof }, now)
         break
       }
       case 'notice': {

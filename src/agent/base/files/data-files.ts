@@ -87,6 +87,8 @@ export const DATA_FILES: readonly DataFileRow[] = [
   { paths: ['s3-prefixes/…'], holds: "the positions of an S3 prefix's objects", deletion: 'yes: the next version is read whole' },
   { paths: ['checks/…'], holds: 'copies of files that a hook is testing', deletion: 'yes' },
   { paths: ['uploads/…'], holds: 'marks of unfinished uploads', deletion: 'yes: their chunks stay until they are evicted' },
+  { paths: ['event-proofs', 'event-proofs.…'], holds: 'which signed events have been here in the last half hour',
+    deletion: 'yes: a member could repeat the events of the last 15 minutes' },
   { paths: ['brought/…'], holds: 'which contents each limited token has brought',
     deletion: 'yes: the token has to bring them again to deliver them by id' },
   { paths: ['files/…'], holds: 'delivered files, unless `dest-roots` names other places', isKeptByRestore: true,

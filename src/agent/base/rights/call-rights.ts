@@ -10,6 +10,7 @@ type Part = 'makes' | 'answers' | 'both' | 'neither' | Service
 export const CALL_RIGHTS = {
   // Moving bytes. The handlers of `content.open` and of chains also check which content or chain is meant.
   'link.ping': 'both',
+  'node.time': 'both',
   'link.forward': 'both',
   'link.dial-back': 'both',
   'swarm.head': 'both',
@@ -48,6 +49,7 @@ export const CALL_RIGHTS = {
   'chain.keep': 'makes',
   'trust.used': 'makes',
   'inventory.report': 'makes',
+  'inventory.retire': 'makes',
   // Orders for it, and questions about itself.
   'link.leg': 'answers',
   'delivery.offer': 'answers',

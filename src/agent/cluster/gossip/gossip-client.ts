@@ -15,7 +15,9 @@ import { matches, parseSelector } from '../membership/selector.ts'
 import { pause } from '../../base/waiting.ts'
 import { PROTOCOL } from '../membership/protocol.ts'
 import { isKey } from '../../../core/gossip/codec/keyring.ts'
-import type { KeyOperation } from '../../../core/gossip/serf/internal-queries.ts'
+import { DEFAULT_BROADCAST_SETTINGS } from '../../../core/gossip/broadcast/broadcast-types.ts'
+import { OWN_PREFIX, type KeyOperation } from '../../../core/gossip/serf/internal-queries.ts'
+import { INTERNAL_PREFIX } from '../../../core/gossip/serf/queries.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import { WorkerThread } from '../../base/threads/worker-thread.ts'
@@ -39,9 +41,20 @@ import { asMember, MemberCopies } from './gossip-member.ts'
 import { encodeOutcome, type HandlerOutcome } from './events/handler-outcome.ts'
 import { Joiner } from './joining/joiner.ts'
 import { changeKeys } from './key-changes.ts'
-import { LargeEvents, RESERVED_PREFIX, type PayloadCarrier } from './events/large-events.ts'
+import { EventGate, type Admission, type EventSignatures } from './events/event-gate.ts'
+import { queryFilters } from './events/query-filter.ts'
+import type { EventKey } from './handlers/event-filter.ts'
+import { LargeEvents, PAYLOAD_EVENT, RESERVED_PREFIX, type PayloadCarrier } from './events/large-events.ts'
 import { ReportedEvents } from './events/reported-events.ts'
-import type { FormerMember, GossipOwner, GossipWorkerEvent, GossipWorkerOptions, JoinOutcome } from './gossip-protocol.ts'
+import type {
+  ArrivedEvent,
+  ArrivedQuery,
+  FormerMember,
+  GossipOwner,
+  GossipWorkerEvent,
+  GossipWorkerOptions,
+  JoinOutcome,
+} from './gossip-protocol.ts'
 import { Queues } from '../../base/queues.ts'
 import { Forwarder } from '../../base/threads/forwarder.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
@@ -67,8 +80,12 @@ export interface StartGossipOptions {
   readonly onReturn: () => unknown
   /** Whether a name has ever been revoked, in a secured cluster. */
   readonly wasRevoked?: (name: string) => boolean
+  /** Set in a secured cluster. */
+  readonly signatures?: EventSignatures | undefined
 }
 
+/** The most bytes of an encoded event beside its name, payload, sender and proof. */
+const EVENT_FRAME_BYTES = 80
 const RECHECK_MS = 30_000
 /** The most former members that are tried in one retry. */
 const MAX_REJOINS = 16
@@ -87,7 +104,12 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   })
   /** Emits gossip's requests about standing links. On an outbound member, it also emits the state of the member's own link. */
   readonly standing: Listeners<StandingOutput> = new Listeners()
+  /** Whether one of this node's handlers matches. The agent sets this when it starts them. */
+  hasHandler: (key: EventKey) => boolean = () => false
+  /** Records retirements where they cannot be forged. The agent sets this before the start. */
+  inventory: { retire(name: string): Promise<void>; retireSelf(): Promise<boolean> } | undefined
   readonly #options: StartGossipOptions
+  readonly #gate: EventGate | undefined
   readonly #members: Map<string, GossipMember> = new Map()
   readonly #copies: MemberCopies = new MemberCopies()
   readonly #memberEvents: Listeners<MemberEvent> = new Listeners()
@@ -143,7 +165,9 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         outbound: { seed: '', site: '', seenAddress: '', ...(options.worker.isLimited === true && { isLimited: true }) },
       }),
     })
+    this.#gate = options.signatures && new EventGate(options.signatures, name, options.log)
     this.#reported = new ReportedEvents({
+      hasHandler: (event) => this.hasHandler({ type: 'user', name: event }),
       clock: systemClock,
       gossip: this,
       deliver: (event) => this.#userEvents.call(event),
@@ -304,6 +328,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     this.#joiner.stop()
     if (this.#thread?.isRunning === true && !this.#hasLeft) {
       this.#hasLeft = true
+      if (isForGood && (await this.inventory?.retireSelf()) === false)
+        this.#options.log('warn', 'no seed has recorded that this machine leaves', { logCode: 'retirement-not-recorded' })
       await this.#call('leave', isForGood)
     }
     await this.close()
@@ -337,11 +363,11 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   async forget(name: string, { isPrune }: { isPrune: boolean }): Promise<void> {
-    const { self } = this
-    if (name !== self.name && (isPrune || self.outbound !== undefined))
-      this.#requireSeed(isPrune ? 'prune members' : 'retire members on behalf of an outbound member')
+    const isOther = name !== this.self.name
+    if (isOther) this.#requireSeed(isPrune ? 'prune members' : 'retire members')
     // A prune is sent even for a member that is already forgotten here, since others may have missed it.
     if (!isPrune && !this.#members.has(name)) throw fail('member-not-found', { name })
+    if (isOther) await this.inventory?.retire(name)
     if (isPrune) this.#prunes.call(name)
     await this.#call('forget', name, isPrune)
   }
@@ -357,7 +383,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       maxBytes,
       self: this.#options.worker.name,
       receivers: () => this.#others().flatMap(({ name, isPolycast }) => (isPolycast ? [name] : [])),
-      send: (name, payload, options) => this.#sendEvent(name, payload, options),
+      send: (name, payload, options) => this.#sendEvent(name, payload, options, this.#gate?.sign({ name, payload }, options.signer)),
       deliver: (event) => this.#userEvents.call(event),
       lose: (event) => this.#lostEvents.call(event),
       log: this.#options.log,
@@ -367,22 +393,77 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   async event(name: string, payload: Uint8Array, options: EventOptions = {}): Promise<EventReport | undefined> {
     if (name.startsWith(RESERVED_PREFIX))
       throw fail('bad-request', { reason: `names that begin with ${RESERVED_PREFIX} are Polycast's own` })
+    this.#checkSender(options.signer, options.to === undefined ? [] : queryFilters(options.to))
     if (options.to !== undefined) return this.#reported.send(name, payload, options.to, options)
     const report = await this.#sendToAll(name, payload, options)
     return report === undefined ? undefined : this.#reported.complete(name, report, options)
   }
 
   async #sendToAll(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
-    const isLarge = Buffer.byteLength(name) + payload.length > DEFAULT_SERF_LIMITS.maxSpreadEventBytes
+    const bytes = Buffer.byteLength(name) + payload.length
+    const proof = bytes > DEFAULT_SERF_LIMITS.maxSpreadEventBytes ? undefined : this.#gate?.sign({ name, payload }, options.signer)
+    const signedBytes = proof === undefined ? 0 : bytes + proof.length + Buffer.byteLength(this.self.name) + EVENT_FRAME_BYTES
+    const isLarge = bytes > DEFAULT_SERF_LIMITS.maxSpreadEventBytes || signedBytes > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes
     // A Serf agent could not fetch the payload. If there is one, the event is refused like any other that is too large for it.
     if (isLarge && this.#largeEvents !== undefined && this.#others().every(({ isPolycast }) => isPolycast)) {
       return this.#largeEvents.send(name, payload, options)
     }
-    return this.#sendEvent(name, payload, options)
+    return this.#sendEvent(name, payload, options, proof)
   }
 
-  #sendEvent(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
-    return this.#call('event', { name, payload, canCoalesce: options.canCoalesce === true, wantsReport: options.wantsReport === true })
+  #sendEvent(name: string, payload: Uint8Array, options: EventOptions, proof: Uint8Array | undefined): Promise<EventReport | undefined> {
+    const { canCoalesce = false, wantsReport = false } = options
+    return this.#call('event', { name, payload, canCoalesce, wantsReport, proof })
+  }
+
+  /** A limited member is left to the worker, which refuses it with the right reason. Errors: order-refused. */
+  #checkSender(...sender: Parameters<EventGate['checkSender']>): void {
+    if (this.#options.worker.isLimited !== true) this.#gate?.checkSender(...sender)
+  }
+
+  /** The address at which the answers to this node's queries arrive. An outbound member gets them through its seed. */
+  get #replyTo(): string {
+    const self = this.#members.get(this.#options.worker.name)!
+    const { address, port } = this.#members.get(self.outbound?.seed ?? '') ?? self
+    return `${address} ${port}`
+  }
+
+  /** In a secured cluster, an event that nothing here waits for is dropped without the cost of checking its signer. */
+  async #eventArrived(arrived: ArrivedEvent): Promise<void> {
+    const { proof: _proof, isRepeat, ...event } = arrived
+    const note = (outcome: HandlerOutcome): void => this.noteOutcome({ ...event, sender: undefined }, Promise.resolve(outcome))
+    if (this.#gate === undefined) return isRepeat ? undefined : this.#deliver(event)
+    // The event handlers are one of the listeners.
+    if (event.name !== PAYLOAD_EVENT && this.#userEvents.count <= 1 && !this.hasHandler({ type: 'user', name: event.name }))
+      return note({ result: 'no-handler' })
+    const admission = await this.#gate.admit(arrived)
+    if (admission.isAdmitted) return this.#deliver({ ...event, sender: admission.sender })
+    if (admission.outcome === undefined) return
+    this.#largeEvents?.decline(event)
+    note(admission.outcome)
+  }
+
+  #deliver(event: UserEventRecord): void {
+    if (this.#largeEvents?.take(event) !== true) this.#userEvents.call(event)
+  }
+
+  async #queryArrived(arrived: ArrivedQuery): Promise<void> {
+    const { filters: _filters, proof: _proof, replyTo, ...query } = arrived
+    // Reporting the outcome fails only if the worker has ended. The sender then gets no answer.
+    const explain = (outcome: HandlerOutcome): Promise<void> => this.explainOutcome(query.id, outcome).catch(() => undefined)
+    const admit = async (): Promise<Admission> =>
+      this.#gate?.admit({ ...arrived, replyTo: query.from === this.#options.worker.name ? this.#replyTo : replyTo }) ?? {
+        isAdmitted: true,
+        sender: query.from,
+      }
+    if (this.#isStopping) return explain({ result: 'stopped' })
+    if (this.#reported.take(query, admit)) return
+    if (query.name === DOCTOR_QUERY) return this.#consultations.call(query)
+    const isFollowed = this.#queries.count > 1
+    if (!isFollowed && !this.hasHandler({ type: 'query', name: query.name })) return explain({ result: 'no-handler' })
+    const admission = await admit()
+    if (!admission.isAdmitted) return admission.outcome && explain(admission.outcome)
+    this.#queries.call({ ...query, isFollowed, ...(admission.sender === undefined ? { isUnproven: true } : { from: admission.sender }) })
   }
 
   noteOutcome(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void {
@@ -400,17 +481,23 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   async query(
     name: string,
     payload: Uint8Array,
-    { filters = [], wantsAck = false, wantsOutcome = false, relayFactor = 0, timeoutMs }: QueryOptions,
+    { filters = [], wantsAck = false, wantsOutcome = false, relayFactor = 0, timeoutMs, signer }: QueryOptions,
     onReply: (reply: QueryReply) => void,
     signal?: AbortSignal,
   ): Promise<{ acks: number; responses: number }> {
+    // The doctor's queries and Serf's own run no handler, so every member may send them.
+    const isForHandlers = name !== DOCTOR_QUERY && (!name.startsWith(INTERNAL_PREFIX) || name.startsWith(OWN_PREFIX))
+    if (isForHandlers) this.#checkSender(signer, filters)
+    const proof = isForHandlers
+      ? this.#gate?.sign({ name, payload, filters, from: this.self.name, replyTo: this.#replyTo }, signer)
+      : undefined
     const counts = { acks: 0, responses: 0 }
     const count = (reply: QueryReply): void => {
       if (reply.type === 'ack') counts.acks++
       else if (reply.type === 'response') counts.responses++
       onReply(reply)
     }
-    await this.#call('query', { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }, count, signal)
+    await this.#call('query', { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }, count, signal)
     return counts
   }
 
@@ -534,15 +621,9 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         return this.#changes.call(this.#asMember(member))
       }
       case 'user-event':
-        if (this.#largeEvents?.take(message.event) !== true) this.#userEvents.call(message.event)
-        return
+        return void this.#eventArrived(message.event)
       case 'query':
-        // Reporting the outcome fails only if the worker has ended. The sender then gets no answer.
-        if (this.#isStopping) return void this.explainOutcome(message.query.id, { result: 'stopped' }).catch(() => undefined)
-        if (this.#reported.take(message.query)) return
-        if (message.query.name === DOCTOR_QUERY) return this.#consultations.call(message.query)
-        // The event handlers are one of the listeners.
-        return this.#queries.call({ ...message.query, isFollowed: this.#queries.count > 1 })
+        return void this.#queryArrived(message.query)
       case 'state':
         if ([this.#versions, this.#certificates, this.chains].some((part) => part.take(message.change))) return
         return this.#states.call(message.change)

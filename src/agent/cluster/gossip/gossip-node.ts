@@ -415,17 +415,18 @@ export class GossipNode {
         return this.#outbox.post(output)
       case 'event':
         this.#lastEventTime = output.event.time
-        return this.#outbox.post({ type: 'user-event', event: output.event })
+        return this.#outbox.post({ type: 'user-event', event: output.isRepeat ? { ...output.event, isRepeat: true } : output.event })
       case 'query': {
-        const { name, payload, sourceNode, time, flags } = output.query
+        const { name, payload, sourceNode, time, flags, filters, proof } = output.query
         if (name === DOCTOR_QUERY && payload.length === 0) {
           return this.#handle({ type: 'respond', request: output.request, payload: this.#doctor.report(sourceNode) })
         }
         const deadlineAt = this.#clock.toWall(output.deadlineAt)
         const wantsOutcome = (flags & QUERY_FLAGS.outcome) !== 0
+        const signed = { filters, proof, replyTo: `${ipText(output.query.address)} ${output.query.port}` }
         return this.#outbox.post({
           type: 'query',
-          query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome },
+          query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome, ...signed },
         })
       }
       case 'query-ack':

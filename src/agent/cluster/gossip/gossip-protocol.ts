@@ -4,6 +4,7 @@ import type { ProfileName } from '../../../core/gossip/swim/profile.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
 import type { IncomingQuery, MemberEvent, StateChange, UserEventRecord } from './gossip.ts'
+import type { Query } from '../../../core/gossip/codec/serf-messages.ts'
 import type { GossipInput } from '../../../core/gossip/gossip-machine.ts'
 import type { GossipMember } from './gossip-schemas.ts'
 import type { StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
@@ -69,6 +70,12 @@ export type OutgoingEvent = Omit<Extract<GossipInput, { type: 'event' }>, 'type'
 /** A query for the members that pass its filters. */
 export type OutgoingQuery = Omit<Extract<GossipInput, { type: 'query' }>, 'type' | 'query'>
 
+/** An event as it has come. `isRepeat` is set if it has come before, with another proof or without one. */
+export type ArrivedEvent = UserEventRecord & { readonly proof?: Uint8Array | undefined; readonly isRepeat?: true | undefined }
+
+/** A query as it has come. `replyTo` is the address that its answers go to. */
+export type ArrivedQuery = IncomingQuery & Pick<Query, 'filters' | 'proof'> & { readonly replyTo: string }
+
 /** A member of the previous run, with its address. */
 export interface FormerMember {
   readonly name: string
@@ -99,8 +106,8 @@ export type GossipWorkerEvent =
   | { readonly type: 'moved'; readonly address: string }
   /** This node was retired, and is a member again. */
   | { readonly type: 'returned' }
-  | { readonly type: 'user-event'; readonly event: UserEventRecord }
-  | { readonly type: 'query'; readonly query: IncomingQuery }
+  | { readonly type: 'user-event'; readonly event: ArrivedEvent }
+  | { readonly type: 'query'; readonly query: ArrivedQuery }
   | { readonly type: 'notice'; readonly bytes: Uint8Array }
   | { readonly type: 'state'; readonly change: StateChange }
   /** The whole table of multicast reach, after each change. */

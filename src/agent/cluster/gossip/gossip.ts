@@ -5,6 +5,7 @@
  * The machines of `core/gossip` implement it. They run in their own worker, so that a busy main thread causes no false accusations.
  * `gossip-client.ts` connects this interface to that worker.
  */
+import type { KeyObject, X509Certificate } from 'node:crypto'
 import type { PolycastError } from '../../base/errors.ts'
 import type { Selector } from '../membership/selector.ts'
 import type { TagsChange } from '../membership/member.ts'
@@ -32,7 +33,7 @@ export interface UserEventRecord {
   readonly canCoalesce: boolean
   /** Set if the event was sent only to some members. `time` then comes from the Lamport clock of queries. */
   readonly isAimed?: boolean
-  /** The member that has sent it, if the event says so. */
+  /** Its sender, if that is known. In a secured cluster it is the member or the token that has signed it. */
   readonly sender?: string | undefined
 }
 
@@ -47,6 +48,12 @@ export interface LostEvent {
   readonly error: PolycastError
 }
 
+/** A token that signs in the place of this node. */
+export interface Signer {
+  readonly certificate: X509Certificate
+  readonly key: KeyObject
+}
+
 export interface EventOptions {
   /** If several events with this name come in quick succession, handlers need only the last. */
   readonly canCoalesce?: boolean
@@ -58,6 +65,8 @@ export interface EventOptions {
   readonly reportMs?: number
   /** With true and `to`, members that are away get the event if they are back in time. With false, stopped ones are left out. */
   readonly requiresAll?: boolean
+  /** In a secured cluster, the token that signs it. By default this node does. */
+  readonly signer?: Signer | undefined
 }
 
 /** The report on which members have an event. Serf agents send no receipts and are not counted. */
@@ -83,6 +92,8 @@ export interface QueryOptions {
   readonly relayFactor?: number
   /** The default depends on the size of the cluster. */
   readonly timeoutMs?: number
+  /** As for an event. */
+  readonly signer?: Signer | undefined
 }
 
 /** A query that is meant for this node. */
@@ -91,7 +102,10 @@ export interface IncomingQuery {
   readonly id: number
   readonly name: string
   readonly payload: Uint8Array
+  /** In a secured cluster, the member or the token that has signed it. */
   readonly from: string
+  /** Set if `from` is only what the query says, in a secured cluster. */
+  readonly isUnproven?: boolean
   readonly time: number
   /** Answers after this come too late, ms since 1970. */
   readonly deadlineAt: number
@@ -118,7 +132,7 @@ export interface Gossip extends Membership {
   onMemberEvent(listener: (event: MemberEvent) => void): () => void
   /** Changes this node's tags, for later starts too, and returns all of them. Rejects with `bad-request` if they are not allowed. */
   changeTags(change: TagsChange): Promise<Readonly<Record<string, string>>>
-  /** Retires a failed or stopped member. With `isPrune` all members forget it at once, even if it is unknown here. */
+  /** Retires a failed or stopped member. With `isPrune` all members forget it at once, even if it is unknown here. Errors: seed-needed. */
   forget(name: string, options: { readonly isPrune: boolean }): Promise<void>
   /** On a seed: lists a limited member with new tags. */
   retag(name: string, tags: Readonly<Record<string, string>>): Promise<void>
@@ -128,6 +142,7 @@ export interface Gossip extends Membership {
   /**
    * Sends an event to all members; a large payload goes by the swarm. Resolves once it is on its way, or with the report if one is wanted.
    * Rejects with `bad-request` if it is too large. Sharing a payload can also fail with `overloaded`, `no-space` or `quota-exceeded`.
+   * Rejects with `order-refused` if the receivers would refuse its signer.
    */
   event(name: string, payload: Uint8Array, options?: EventOptions): Promise<EventReport | undefined>
   onEvent(listener: (event: UserEventRecord) => void): () => void
@@ -135,7 +150,7 @@ export interface Gossip extends Membership {
   noteOutcome(event: UserEventRecord, outcome: Promise<HandlerOutcome>): void
   /** Calls back with each event whose payload could not be fetched, in place of the event. */
   onLostEvent(listener: (event: LostEvent) => void): () => void
-  /** Asks all members that match the filters. Resolves at the timeout, or when `signal` aborts. */
+  /** Asks all members that match the filters. Resolves at the timeout, or when `signal` aborts. Errors: as `event`. */
   query(
     name: string,
     payload: Uint8Array,

@@ -8,6 +8,7 @@ import { asPolycastError } from '../../base/errors.ts'
 import { onAbort } from '../../base/waiting.ts'
 import { isLive } from '../calls/member-calls.ts'
 import type { Member } from '../membership/member.ts'
+import { isExpected } from '../membership/selector.ts'
 import type { Node } from '../node/node.ts'
 import { entryOf, nameOf, subjectOf, type Sighting } from './inventory-records.ts'
 
@@ -107,7 +108,8 @@ export class InventoryKeeper {
       // A Serf agent takes no deliveries.
       if (member === undefined || member.swarmPort === 0) return
       const seen = this.#sightingOf(member, written.get(name))
-      const isRetired = member.status === 'left' && member.isStopped !== true
+      // A retirement is recorded with some time to spare. Once the machine is gone that is taken off, so that a quick return counts.
+      const isRetired = !isExpected(member) && seen.at < (entryOf((await records.read(subjectOf(name))).records).retiredAt ?? -Infinity)
       if (isRetired || !isDeepStrictEqual(seen, written.get(name))) await this.#put(written, name, seen, isRetired)
     })
     await this.#writeUnlisted(written)

@@ -2,7 +2,7 @@
  * The records of the inventory (docs/specs/26-upgrades.md §5). Each machine has a subject with these keys:
  *
  *     seen       when and how it was last heard; one seed writes it (inventory-keeper.ts)
- *     retired    when it left or was forgotten; it counts again if it is heard later
+ *     retired    when it left or was forgotten, as a seed was told by it or by a command; it counts again if it is heard later
  *     releases   the content that it runs at each destination, by its own report
  *     clock      how far its clock is ahead, ms, if that is wrong
  */

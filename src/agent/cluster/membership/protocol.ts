@@ -58,6 +58,8 @@ const FEATURES = {
   'plan-hazards': 9,
   /** It keeps the excluded paths of a directory that it is to replace. Older agents would remove them. */
   'replace-spares': 9,
+  /** As a seed, it answers `inventory.retire`, and believes no other word that a machine has retired. */
+  retirements: 9,
 } as const
 
 /** An ability that older agents lack. */

@@ -6,6 +6,7 @@ import { subjectOf } from '../../cluster/inventory/inventory-records.ts'
 import type { DeliveryInfo } from './delivery-info.ts'
 import type { SendOrder } from './order-requests.ts'
 import { lastEventOf } from './receivers.ts'
+import type { Delivery } from './sending/sent-deliveries.ts'
 import { secured, WEB_AND_DB } from './testing/secured-bed.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
 import { gate, pass, passUntil } from '../../base/testing/test-time.ts'
@@ -226,4 +227,33 @@ test('a delivery that requires all waits within its timeout for members that are
   for (const name of ['n1', 'n2']) await bed.start(name, { role: 'web' })
   await passUntil(bed.clock, () => !states().includes('running'))
   assert.deepEqual(states(), ['done', 'done'])
+})
+
+test('in a secured cluster, gossip alone retires nobody from an order, be it given at a seed or with a token', async (t) => {
+  const { bed, signer } = await secured(t, WEB_AND_DB)
+  const order = { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web', timeoutMs: 60_000 }
+  const giveBoth = (): Promise<Delivery[]> =>
+    Promise.all([
+      bed.of('seed1').orders.send({ ...order, dest: 'a' }),
+      bed.of('db1').orders.send({ ...order, dest: 'b' }, false, 0, signer({ name: 'ci', role: 'deliver' })),
+    ])
+  const statesOf = async (deliveries: readonly Delivery[]): Promise<string[]> => {
+    await bed.awaited(Promise.all(deliveries.map(({ ended }) => ended)))
+    return deliveries.map((delivery) => delivery.info().state)
+  }
+  const gossipRetirement = (): void => {
+    const { isStopped: _isStopped, ...retired } = bed.cluster.members.get('web2')!
+    bed.cluster.change(retired)
+  }
+  stop(bed, 'web2')
+  const running = await giveBoth()
+  gossipRetirement()
+  assert.deepEqual(await statesOf([...running, ...(await giveBoth())]), ['partial', 'partial', 'partial', 'partial'])
+
+  bed.cluster.change({ ...bed.cluster.members.get('web2')!, isStopped: true })
+  const waiting = await giveBoth()
+  await assert.rejects(bed.of('db1').inventory.retire('web2'), { code: 'seed-needed' })
+  await bed.of('seed1').inventory.retire('web2')
+  gossipRetirement()
+  assert.deepEqual(await statesOf([...waiting, ...(await giveBoth())]), ['done', 'done', 'done', 'done'])
 })

@@ -7,18 +7,28 @@ import type { SecureContext } from 'node:tls'
 import type { TrustMaterial } from '../../base/certificates/material.ts'
 import { PeerCheck } from '../../base/certificates/peer-check.ts'
 import { ApiAccess } from './api-access.ts'
+import { EventGuard } from './event-guard.ts'
 import { OrderGuard } from './order-guard.ts'
 import type { OrderGuardOptions } from './order-guard.ts'
 
 export class AgentAccess {
   readonly api: ApiAccess
   readonly orders: OrderGuard
+  readonly events: EventGuard
   #check: PeerCheck
   #certificate: string
 
-  constructor(dataDirectory: string, material: TrustMaterial, options: OrderGuardOptions) {
+  constructor(
+    dataDirectory: string,
+    material: TrustMaterial,
+    options: OrderGuardOptions & { readonly takesEventsFromMembers?: () => boolean },
+  ) {
     this.api = new ApiAccess(dataDirectory, material, options.now)
     this.orders = new OrderGuard(material, options)
+    this.events = new EventGuard(dataDirectory, material, {
+      now: options.now,
+      takesFromMembers: () => options.takesEventsFromMembers?.() === true,
+    })
     this.#check = new PeerCheck(material)
     this.#certificate = material.certificate
   }
@@ -35,6 +45,7 @@ export class AgentAccess {
   use(material: TrustMaterial): void {
     this.api.use(material)
     this.orders.use(material)
+    this.events.use(material)
     this.#certificate = material.certificate
     this.#check = new PeerCheck(material)
   }

@@ -33,7 +33,7 @@ import {
   type Kind,
 } from './msgpack-kinds.ts'
 import { MsgpackReader } from './msgpack.ts'
-import type { ConflictResponse, Coordinate, LeaveIntent, QueryFilter, SerfMessage, SerfState, UserEvent } from './serf-messages.ts'
+import type { ConflictResponse, Coordinate, LeaveIntent, Query, QueryFilter, SerfMessage, SerfState, UserEvent } from './serf-messages.ts'
 
 /** The first byte of a Serf message. */
 export const SERF_TYPES = {
@@ -58,6 +58,7 @@ const MAX_STATUS_TIMES = 131_072
 const MAX_EVENTS_AT_ONCE = 1024
 const MAX_PAYLOAD_BYTES = 65_535
 const MAX_TEXT_BYTES = 4096
+const MAX_PROOF_BYTES = 32_768
 const MAX_TAGS = 256
 const MAX_KEYS = 256
 const MAX_DIMENSIONS = 32
@@ -76,7 +77,7 @@ const TAGS = dictionary(TEXT, MAX_TAGS, MAX_META_BYTES)
 
 const TIME = named('LTime', U64)
 const INTENT = { time: TIME, node: named('Node', NAME) }
-const EVENT = { name: named('Name', TEXT), payload: named('Payload', PAYLOAD) }
+const EVENT = { name: named('Name', TEXT), payload: named('Payload', PAYLOAD), proof: named('Proof', optional(bytes(MAX_PROOF_BYTES))) }
 const FILTER: Kind<QueryFilter> = {
   zero: { type: 'unknown', bytes: PAYLOAD.zero },
   read: (reader) => decodeFilter(PAYLOAD.read(reader)),
@@ -85,7 +86,10 @@ const FILTER: Kind<QueryFilter> = {
 
 const LEAVE = struct<Omit<LeaveIntent, 'type'>>({ ...INTENT, isPrune: named('Prune', BOOLEAN), isStop: named('Stop', optional(BOOLEAN)) })
 const JOIN = struct(INTENT)
-const EVENTS_AT = struct({ time: TIME, events: named('Events', list(struct(EVENT), MAX_EVENTS_AT_ONCE)) })
+const EVENTS_AT = struct({
+  time: TIME,
+  events: named('Events', list(signed<Pick<UserEvent, keyof typeof EVENT>>(EVENT), MAX_EVENTS_AT_ONCE)),
+})
 const FAILED_MEMBER = struct({
   name: named('Name', NAME),
   address: named('Addr', ADDRESS),
@@ -104,16 +108,16 @@ const STATE = struct<Omit<SerfState, 'type'>>({
   stoppedMembers: named('StoppedMembers', optional(list(FAILED_MEMBER, MAX_STATUS_TIMES))),
   retiredMembers: named('RetiredMembers', optional(list(NAME, MAX_STATUS_TIMES))),
 })
-const USER_EVENT = struct<Omit<UserEvent, 'type'>>({
+const USER_EVENT = signed<Omit<UserEvent, 'type'>>({
   time: TIME,
   ...EVENT,
   canCoalesce: named('CC', BOOLEAN),
   sender: named('Sender', optional(NAME)),
 })
 const OF_QUERY = { time: TIME, id: named('ID', U32), flags: named('Flags', U32), payload: EVENT.payload }
-const QUERY = struct({
+const QUERY = signed<Omit<Query, 'type'>>({
   ...OF_QUERY,
-  name: EVENT.name,
+  ...EVENT,
   address: named('Addr', ADDRESS),
   port: named('Port', U16),
   sourceNode: named('SourceNode', NAME),
@@ -216,6 +220,18 @@ function read(type: number, reader: MsgpackReader, bytes: Uint8Array): SerfMessa
     }
     default:
       return undefined
+  }
+}
+
+/** A struct that may have a proof. If it has none, the value lacks that field. */
+function signed<T extends Pick<UserEvent, 'proof'>>(fields: Parameters<typeof struct<T>>[0]): Kind<T> {
+  const kind = struct<T>(fields)
+  return {
+    ...kind,
+    read(reader) {
+      const { proof, ...rest } = kind.read(reader)
+      return (proof === undefined ? rest : { ...rest, proof }) as T
+    },
   }
 }
 

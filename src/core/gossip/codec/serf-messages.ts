@@ -31,6 +31,8 @@ export interface UserEvent {
   readonly canCoalesce: boolean
   /** Polycast's own field, which Serf and older agents skip. A push/pull does not carry it. */
   readonly sender?: string | undefined
+  /** Polycast's own field: the sender's signature in a secured cluster. This layer only carries it. */
+  readonly proof?: Uint8Array | undefined
 }
 
 /** A query is for the members that match all its filters. */
@@ -66,6 +68,8 @@ export interface Query {
   readonly timeoutNs: number
   readonly name: string
   readonly payload: Uint8Array
+  /** As in an event. */
+  readonly proof?: Uint8Array | undefined
 }
 
 export interface QueryResponse {
@@ -125,7 +129,7 @@ export interface Relay {
 /** The events that share one Lamport time. */
 export interface EventsAt {
   readonly time: number
-  readonly events: readonly { readonly name: string; readonly payload: Uint8Array }[]
+  readonly events: readonly Pick<UserEvent, 'name' | 'payload' | 'proof'>[]
 }
 
 /** The user state of a push/pull. */

@@ -68,6 +68,11 @@ export class SeenRing<Item> {
     return 'new'
   }
 
+  /** The items of a time that has just been admitted. */
+  itemsAt(time: number): readonly Item[] {
+    return this.#slots[time % this.#options.length]?.items ?? []
+  }
+
   /** The slots, for a push/pull. */
   slots(): readonly (Readonly<Slot<Item>> | undefined)[] {
     return this.#slots

@@ -58,3 +58,21 @@ test('a stored event does not change when the packet is reused', () => {
   payload.fill(9)
   assert.deepEqual(script.pushPull({}).events[1]?.events[0]?.payload, Uint8Array.of(1, 2, 3))
 })
+
+test('an event that has lost its proof comes again with it, and a state tells a proof only for some minutes', () => {
+  const script = new ScriptedSerf().meet('a')
+  const signed = { name: 'e', payload: NOTHING, proof: Uint8Array.of(7) }
+  script.pushPull({ events: [at(1, 'e')], eventTime: 2 })
+  script.pushPull({ events: [{ time: 1, events: [signed] }], eventTime: 2 })
+  script.hear(event('e', 1), { ...event('e', 1), proof: signed.proof })
+  assert.deepEqual(
+    script.take('event').map((output) => [output.event.proof, output.isRepeat]),
+    [
+      [undefined, undefined],
+      [signed.proof, true],
+    ],
+  )
+  assert.deepEqual(script.pushPull({}).events[1]?.events.at(-1), signed)
+  script.now += 16 * 60_000
+  assert.deepEqual(script.pushPull({}).events[1]?.events.at(-1), { name: 'e', payload: NOTHING })
+})

@@ -3,6 +3,9 @@
  *
  * An event is gossiped as long as some live member has no other way to get it. If all live members use the trees, it goes only by those,
  * and may be larger. Events that gossip misses arrive with the ring of events in a push/pull, as far back as the ring reaches.
+ *
+ * Serf agents and older versions drop an event's proof from their rings, and any member can replace it. This layer cannot tell which proof
+ * is true, so it delivers a known event again if that comes with a new proof.
  */
 import { copyBytes, equalBytes, utf8Encode } from '../../lib/bytes.ts'
 import { encodeSerfMessage } from '../codec/serf-codec.ts'
@@ -15,12 +18,17 @@ import { SERF_EVENT_CAP_BYTES, type SerfInput } from './serf-types.ts'
 interface SeenEvent {
   readonly name: string
   readonly payload: Uint8Array
+  readonly proof: Uint8Array | undefined
+  /** When a push/pull first carried it. */
+  toldAt?: number
 }
 
 /** The approximate memory that an event takes beyond its name and payload. */
 const OVERHEAD_BYTES = 64
 /** The most bytes of events in one push/pull. The oldest are left out. */
 const MAX_TOLD_BYTES = 2 * 1024 * 1024
+/** Push/pulls carry a proof for this long. Receivers refuse an older one, and it is larger than most events. */
+const PROOF_TOLD_MS = 15 * 60_000
 
 export class Events {
   readonly #state: SerfState
@@ -35,12 +43,13 @@ export class Events {
       maxAtOnce: maxEventsAtOnce,
       maxBytes: maxEventBufferBytes,
       bytesOf: bytesOfEvent,
-      isSame: (a, b) => a.name === b.name && equalBytes(a.payload, b.payload),
+      isSame: (known, { proof, ...event }) =>
+        isSameEvent(known, event) && (proof === undefined || (known.proof !== undefined && equalBytes(known.proof, proof))),
     })
   }
 
   /** Sends an event of this member. Returns the reason why it was not sent, or undefined. */
-  publish({ name, payload, canCoalesce, sender }: Extract<SerfInput, { type: 'event' }>): string | undefined {
+  publish({ name, payload, canCoalesce, sender, proof }: Extract<SerfInput, { type: 'event' }>): string | undefined {
     const problem = this.#problem(name, payload)
     if (problem !== undefined) return problem
     const event: UserEvent = {
@@ -50,18 +59,19 @@ export class Events {
       payload: copyBytes(payload),
       canCoalesce,
       ...(sender !== undefined && { sender }),
+      ...(proof !== undefined && { proof }),
     }
     const bytes = encodeSerfMessage(event)
     this.#admit(event)
     this.#state.emit({ type: 'spread', bytes })
-    if (this.#state.hasForeigners()) this.#queue(bytes)
+    if (this.#state.hasForeigners()) this.#queue(event, bytes)
     return undefined
   }
 
   /** Handles an event that came by gossip or by the trees. */
   received(event: UserEvent, bytes: Uint8Array, isGossip: boolean): void {
     if (this.#admit({ ...event, payload: copyBytes(event.payload) }) !== 'new') return
-    if (isGossip || this.#state.hasForeigners()) this.#queue(copyBytes(bytes))
+    if (isGossip || this.#state.hasForeigners()) this.#queue(event, bytes)
   }
 
   /** Merges the ring of another member. */
@@ -69,16 +79,15 @@ export class Events {
     // Oldest first, or the newer events would advance the clock and make the older ones stale.
     const known = slots.filter((slot) => slot !== undefined).toSorted((a, b) => a.time - b.time)
     for (const { time, events } of known) {
-      for (const { name, payload } of events) {
-        this.#admit({ type: 'user-event', time, name, payload: copyBytes(payload), canCoalesce: false })
-      }
+      for (const event of events) this.#admit({ type: 'user-event', time, ...event, payload: copyBytes(event.payload), canCoalesce: false })
     }
   }
 
   /** The ring, as it is sent in a push/pull. */
-  told(): (EventsAt | undefined)[] {
+  told(now: number): (EventsAt | undefined)[] {
     const slots = this.ring.slots()
-    const told: (EventsAt | undefined)[] = slots.map((slot) => slot && { time: slot.time, events: slot.items })
+    const toldOf = (seen: SeenEvent): SeenEvent => (now - (seen.toldAt ??= now) < PROOF_TOLD_MS ? seen : { ...seen, proof: undefined })
+    const told: (EventsAt | undefined)[] = slots.map((slot) => slot && { time: slot.time, events: slot.items.map(toldOf) })
     let bytes = 0
     for (const slot of told.filter((one) => one !== undefined).toSorted((a, b) => b.time - a.time)) {
       for (const event of slot.events) bytes += bytesOfEvent(event)
@@ -89,17 +98,20 @@ export class Events {
 
   #admit(event: UserEvent): Admission {
     if (!isLamportTime(event.time)) this.#state.refusedMessages++
-    const admission = this.ring.admit(event.time, event)
+    const { time, name, payload, proof } = event
+    const admission = this.ring.admit(time, { name, payload, proof })
     if (admission === 'new') {
-      this.#state.emit({ type: 'event', event })
+      const isRepeat = this.ring.itemsAt(time).filter((seen) => isSameEvent(seen, event)).length > 1
+      this.#state.emit({ type: 'event', event, ...(isRepeat && { isRepeat }) })
       this.#state.emit({ type: 'snapshot', line: `event-clock: ${event.time}` })
     }
     return admission
   }
 
   /** Queues an event for gossip. One that does not fit into a packet spreads only by push/pull. */
-  #queue(bytes: Uint8Array): void {
-    if (this.#state.fitsPacket(bytes)) this.#state.queues.events.add(undefined, { type: 'user', bytes })
+  #queue(event: UserEvent, whole: Uint8Array): void {
+    const bytes = this.#state.gossipedForm(event, whole)
+    if (bytes !== undefined) this.#state.queues.events.add(undefined, { type: 'user', bytes })
   }
 
   #problem(name: string, payload: Uint8Array): string | undefined {
@@ -112,6 +124,10 @@ export class Events {
   }
 }
 
-function bytesOfEvent({ name, payload }: SeenEvent): number {
-  return OVERHEAD_BYTES + name.length + payload.length
+function isSameEvent(a: SeenEvent, b: Pick<SeenEvent, 'name' | 'payload'>): boolean {
+  return a.name === b.name && equalBytes(a.payload, b.payload)
+}
+
+function bytesOfEvent({ name, payload, proof }: EventsAt['events'][number]): number {
+  return OVERHEAD_BYTES + name.length + payload.length + (proof?.length ?? 0)
 }

@@ -118,7 +118,7 @@ export class Queries {
 
   /** Sends a query. Returns the reason why it was not sent, or undefined. */
   ask(
-    { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs }: QueryInput,
+    { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }: QueryInput,
     gatherer: Gatherer,
     now: number,
   ): string | undefined {
@@ -131,7 +131,7 @@ export class Queries {
     const isName = (node: string): boolean => utf8Encode(node).length <= MAX_NAME_BYTES
     if (filters.some((filter) => filter.type === 'nodes' && !filter.nodes.every(isName))) return 'a filter has an invalid member name'
     if (this.#gatherings.size >= limits.maxOpenQueries) return `${limits.maxOpenQueries} queries are open already`
-    const query: Query = {
+    const bare: Query = {
       type: 'query',
       time: queryClock.time,
       id: random.below(0x80000000),
@@ -145,8 +145,10 @@ export class Queries {
       name,
       payload: copyBytes(payload),
     }
-    const bytes = encodeSerfMessage(query)
-    if (bytes.length > limits.maxQueryBytes) return tooLarge
+    const bareBytes = encodeSerfMessage(bare)
+    if (bareBytes.length > limits.maxQueryBytes) return tooLarge
+    const query = proof === undefined ? bare : { ...bare, proof }
+    const bytes = proof === undefined ? bareBytes : encodeSerfMessage(query)
     const replies = { acks: new Set<string>(), responses: new Set<string>(), outcomes: new Set<string>() }
     this.#gatherings.set(query.time, { id: query.id, endsAt: now + lastsMs, gatherer, wantsOutcome: wantsOutcome === true, ...replies })
     this.#state.emit({ type: 'spread', bytes })
@@ -195,7 +197,8 @@ export class Queries {
     // keys must not wait for a tree's repair, which would be encrypted with the next key.
     const isToSpread =
       (query.flags & QUERY_FLAGS.noBroadcast) === 0 && (isGossip || query.name.startsWith(INTERNAL_PREFIX) || this.#state.hasForeigners())
-    if (isToSpread && this.#state.fitsPacket(bytes)) queues.queries.add(undefined, { type: 'user', bytes: copyBytes(bytes) })
+    const gossiped = isToSpread ? this.#state.gossipedForm(query, bytes) : undefined
+    if (gossiped !== undefined) queues.queries.add(undefined, { type: 'user', bytes: gossiped })
     if (!query.filters.every((filter) => matches(filter, self.name, self.tags))) return
     if ((query.flags & QUERY_FLAGS.ack) !== 0) this.#send(query, QUERY_FLAGS.ack, new Uint8Array(0))
     const deadlineAt = now + Math.max(query.timeoutNs, 0) / 1e6

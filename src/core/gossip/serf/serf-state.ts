@@ -3,10 +3,11 @@
  * messages, but makes no decisions about members.
  */
 import { assert } from '../../lib/assert.ts'
+import { copyBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
 import { decodeTags, encodeSerfMessage, MAX_EVENT_SLOTS } from '../codec/serf-codec.ts'
 import type { Endpoint, MemberRecord, MemberState, User } from '../codec/memberlist-messages.ts'
-import type { SerfMessage } from '../codec/serf-messages.ts'
+import type { Query, SerfMessage, UserEvent } from '../codec/serf-messages.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { sameEndpoint } from '../swim/endpoint.ts'
 import { LamportClock } from './lamport.ts'
@@ -168,6 +169,17 @@ export class SerfState {
   /** Whether a user message with these bytes fits into a packet. */
   fitsPacket(bytes: Uint8Array): boolean {
     return this.options.messageBytes({ type: 'user', bytes }) <= this.options.packetBytes
+  }
+
+  /**
+   * A copy of an encoded event or query for gossip; undefined if it does not fit into a packet. Serf agents have no other way to get it
+   * and read no proof, so for them a proof without room is left out.
+   */
+  gossipedForm(message: UserEvent | Query, bytes: Uint8Array): Uint8Array | undefined {
+    if (this.fitsPacket(bytes)) return copyBytes(bytes)
+    if (message.proof === undefined || !this.hasForeigners()) return undefined
+    const bare = { ...message, proof: undefined }
+    return this.gossipedForm(bare, encodeSerfMessage(bare))
   }
 
   /** Sends bytes of this layer to one member. */

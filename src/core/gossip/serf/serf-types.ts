@@ -86,6 +86,8 @@ export type SerfInput =
       readonly payload: Uint8Array
       readonly canCoalesce: boolean
       readonly sender?: string | undefined
+      /** It does not count towards the limit of the event's size. */
+      readonly proof?: Uint8Array | undefined
     }
   /** Send a query to all members that match the filters. `query` is the caller's own number for it. */
   | {
@@ -99,6 +101,8 @@ export type SerfInput =
       readonly wantsOutcome?: boolean
       readonly relayFactor: number
       readonly timeoutMs: number | undefined
+      /** It does not count towards the limit of the query's size. */
+      readonly proof?: Uint8Array | undefined
     }
   /**
    * Answer an incoming query by its `request` number. With `isOutcome` the payload is an outcome, sent only if the asker wants outcomes.
@@ -143,8 +147,8 @@ export type SerfOutput =
    * retired.
    */
   | { readonly type: 'recalled'; readonly member: SerfMember }
-  /** An event, including this member's own. Each is delivered once. */
-  | { readonly type: 'event'; readonly event: UserEvent }
+  /** An event, including this member's own. Each is delivered once, and with `isRepeat` again if it comes with a new proof. */
+  | { readonly type: 'event'; readonly event: UserEvent; readonly isRepeat?: true }
   /** A query for this member, to be answered before `deadlineAt`. */
   | { readonly type: 'query'; readonly request: number; readonly query: Query; readonly deadlineAt: number }
   /** A member got the query. */

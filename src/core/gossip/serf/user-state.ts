@@ -23,7 +23,7 @@ export function encodeUserState(state: SerfState, events: Events, remembered: Re
     ]),
     leftMembers: left.map(({ name }) => name),
     eventTime: eventClock.time,
-    events: events.told(),
+    events: events.told(now),
     queryTime: queryClock.time,
     failedMembers: isJoin ? remembered.failed(now) : undefined,
     stoppedMembers: isJoin ? remembered.stopped(now) : undefined,

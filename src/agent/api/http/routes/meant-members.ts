@@ -33,7 +33,7 @@ export async function checkMeant(parts: ApiParts, selector: Selector, wishes: Wi
   refuseOperators(selector, members)
   const skipsOff = requiresAllOf(wishes) === false
   const names = namesOf(selector)
-  const listed = new Set(members.map(({ name }) => name))
+  const listed = new Set(members.filter(isExpected).map(({ name }) => name))
   const isAllListed = names.length > 0 && names.every((name) => listed.has(name))
   const unlisted = await (isAllListed ? Promise.resolve([]) : parts.deliveries.inventory.unlisted()).catch((error: unknown) => {
     // `all` also means the silent seeds, so its report fails anyway. A member without the right to ask is refused when it sends.

@@ -7,7 +7,7 @@ import { askMembers } from '../../../cluster/gossip/events/ask-members.ts'
 import { failedOf } from '../../../cluster/gossip/events/failed-members.ts'
 import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
 import type { EventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
-import type { QueryOptions } from '../../../cluster/gossip/gossip.ts'
+import type { QueryOptions, Signer } from '../../../cluster/gossip/gossip.ts'
 import { queryFilters } from '../../../cluster/gossip/events/query-filter.ts'
 import { RollCall, type QueryReply } from '../../../cluster/gossip/events/roll-call.ts'
 import { EventStream } from '../event-stream.ts'
@@ -76,12 +76,21 @@ export const MESSAGE_ROUTES = [
     needsMembers: true,
     summary: 'Send an event to all members, or to some',
     description:
-      'Answers once it is on its way; with `to` or `requireAll` when all nodes have sent a receipt or are known not to, and with `report` when their handlers have ended. `failed` names the members at which it has not succeeded. A payload that is too long for an event (64 KiB) goes through the swarm.',
+      'Answers once it is on its way; with `to` or `requireAll` when all nodes have sent a receipt or are known not to, and with `report` when their handlers have ended. `failed` names the members at which it has not succeeded. A payload that is too long for an event (64 KiB) goes through the swarm. In a secured cluster an event for other members needs a seed, an admin token, or the option `events-from: members`.',
     body: eventOrder,
     maxBodyBytes: MAX_EVENT_BODY_BYTES,
     responses: { 200: json('It is sent.', eventSent) },
-    errors: ['selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members', 'overloaded', 'no-space', 'quota-exceeded'],
-    handle: async ({ parts, body }) => ok(await sendEvent(parts, body)),
+    errors: [
+      'selector-invalid',
+      'selector-empty',
+      'selector-unmatched',
+      'absent-members',
+      'order-refused',
+      'overloaded',
+      'no-space',
+      'quota-exceeded',
+    ],
+    handle: async ({ parts, body, caller }) => ok(await sendEvent(parts, body, caller.signer)),
   }),
   route({
     method: 'GET',
@@ -101,11 +110,11 @@ export const MESSAGE_ROUTES = [
     role: 'admin',
     needsMembers: true,
     summary: 'Ask members, and gather their answers',
-    description: 'Closing the connection ends the query.',
+    description: 'Closing the connection ends the query. In a secured cluster it needs the same rights as an event.',
     query: queryQuery,
     body: queryOrder,
     responses: { 200: lines('Acknowledgements and answers as they come; with reply=end all of them.', queryEvent, queryResult) },
-    errors: ['selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members'],
+    errors: ['selector-invalid', 'selector-empty', 'selector-unmatched', 'absent-members', 'order-refused'],
     handle: ask,
   }),
   route({
@@ -168,7 +177,7 @@ export const MESSAGE_ROUTES = [
   }),
 ]
 
-async function sendEvent(parts: ApiParts, body: z.output<typeof eventOrder>): Promise<EventSent> {
+async function sendEvent(parts: ApiParts, body: z.output<typeof eventOrder>, signer: Signer | undefined): Promise<EventSent> {
   const requiresAll = requiresAllOf(body)
   const selector = parseSelector(body.to ?? 'all')
   const isAimed = body.to !== undefined || requiresAll === true
@@ -178,6 +187,7 @@ async function sendEvent(parts: ApiParts, body: z.output<typeof eventOrder>): Pr
   const report = await parts.gossip.event(body.name, bytesOf(body), {
     canCoalesce: body.coalesce === true,
     wantsReport: body.report === true,
+    ...(signer && { signer }),
     ...(isAimed && { to: selector }),
     ...(requiresAll !== undefined && { requiresAll }),
     ...(body.timeoutMs === undefined ? {} : { reportMs: body.timeoutMs }),
@@ -269,7 +279,7 @@ class Follow<Event extends { event: string }> {
 }
 
 async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder>): Promise<RouteReply> {
-  const { parts, body, closed } = request
+  const { parts, body, caller, closed } = request
   const selector = parseSelector(body.to ?? 'all')
   const wantsAck = body.ack !== false
   const requiresAll = requiresAllOf(body)
@@ -288,6 +298,7 @@ async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder
     filters: queryFilters(selector),
     wantsAck,
     wantsOutcome: wantsAck,
+    ...(caller.signer && { signer: caller.signer }),
     ...(body.relayFactor === undefined ? {} : { relayFactor: body.relayFactor }),
     ...(body.timeoutMs === undefined ? {} : { timeoutMs: body.timeoutMs }),
   }

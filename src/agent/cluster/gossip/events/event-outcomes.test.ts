@@ -38,3 +38,11 @@ test('no more are remembered than so many', async () => {
   assert.equal(await Promise.race([outcomes.of({ name: 'a', time: 0 }), Promise.resolve('forgotten')]), 'forgotten')
   assert.equal(await outcomes.of({ name: 'a', time: 1 + 1 }), await DONE)
 })
+
+test("a handler's standard error goes only to the sender of the event", async () => {
+  const outcomes = new EventOutcomes()
+  const id = { name: 'deploy', time: 1 }
+  outcomes.note({ ...id, sender: 'seed' }, Promise.resolve({ result: 'failed', complaint: 'a secret' }))
+  const told = await Promise.all(['seed', 'web', undefined].map((asker) => outcomes.of(id, asker)))
+  assert.deepEqual(told, [{ result: 'failed', complaint: 'a secret' }, { result: 'failed' }, { result: 'failed' }])
+})

@@ -17,26 +17,36 @@ interface Entry {
   readonly outcome: Promise<HandlerOutcome>
   readonly settle: (outcome: Promise<HandlerOutcome>) => void
   isSettled: boolean
+  /** The sender of the event whose handlers gave the outcome, if it is known. */
+  sender?: string | undefined
 }
 
 export class EventOutcomes {
   readonly #entries = new Map<string, Entry>()
 
-  /** Resolves when the event's handlers have ended here. It never resolves if the event does not arrive. */
-  of(id: EventId): Promise<HandlerOutcome> {
-    return this.#entry(id).outcome
+  /**
+   * Resolves when the event's handlers have ended here. It never resolves if the event does not arrive. If the event has a known sender,
+   * only that `asker` gets the handler's standard error.
+   */
+  async of(id: EventId, asker?: string): Promise<HandlerOutcome> {
+    const entry = this.#entry(id)
+    const outcome = await entry.outcome
+    if (entry.sender === undefined || entry.sender === asker) return outcome
+    const { complaint: _complaint, ...told } = outcome
+    return told
   }
 
   /**
    * Notes an event's outcome. If the event can be coalesced, it also settles the open earlier events of its name, which were merged into
    * it.
    */
-  note(id: EventId & Partial<Pick<UserEventRecord, 'canCoalesce'>>, outcome: Promise<HandlerOutcome>): void {
+  note(id: EventId & Partial<Pick<UserEventRecord, 'canCoalesce' | 'sender'>>, outcome: Promise<HandlerOutcome>): void {
     const own = this.#entry(id)
     const { isAimed: isOwnAimed } = own.id
     for (const entry of id.canCoalesce === true ? this.#entries.values() : [own]) {
       const { name, time, isAimed } = entry.id
       if (entry !== own && (entry.isSettled || name !== id.name || isAimed !== isOwnAimed || time > id.time)) continue
+      if (!entry.isSettled) entry.sender = id.sender
       entry.isSettled = true
       entry.settle(outcome)
     }

@@ -143,6 +143,12 @@ export class LargeEvents {
     return true
   }
 
+  /** Tells the sender of an event that was refused here that its payload will not be fetched. */
+  decline({ name, payload }: UserEventRecord): void {
+    const content = name === PAYLOAD_EVENT ? announced.acceptJson(payload) : undefined
+    if (content !== undefined) this.#acknowledge(content, false)
+  }
+
   /** Stops all fetching. */
   close(): void {
     this.#waiting.length = 0

@@ -48,6 +48,7 @@ class Bed {
     }
     const replies: ((outcome: HandlerOutcome) => void)[] = this.#replies
     const node: ReportedEvents = new ReportedEvents({
+      hasHandler: () => true,
       clock: this.clock,
       gossip: {
         self: this.#members.find(({ name }) => name === self)!,
@@ -85,7 +86,9 @@ class Bed {
       onReply({ type: 'ack', from: member.name })
       const id = this.#replies.push((outcome) => onReply({ type: 'outcome', from: member.name, outcome })) - 1
       const deadlineAt = this.clock.now() + (options.timeoutMs ?? 0)
-      this.nodes.get(member.name)?.take({ id, name, payload, from, time: 5, deadlineAt, wantsOutcome: true })
+      this.nodes
+        .get(member.name)
+        ?.take({ id, name, payload, from, time: 5, deadlineAt, wantsOutcome: true }, async () => ({ isAdmitted: true, sender: from }))
     }
     await new Promise<void>((resolve) => {
       signal?.addEventListener('abort', () => resolve())

@@ -18,6 +18,7 @@ import type { Selector } from '../../membership/selector.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
 import { askMembers, REQUIRED_MS, type Question } from './ask-members.ts'
+import type { Admission } from './event-gate.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
 import type { EventOptions, EventReport, Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -63,6 +64,8 @@ export interface ReportedEventsOptions {
   readonly gossip: Pick<Gossip, 'self' | 'members' | 'query' | 'explainOutcome'>
   /** Delivers an event that is meant for this node. */
   readonly deliver: (event: UserEventRecord) => void
+  /** Whether this node has a handler for an event of this name. */
+  readonly hasHandler: (name: string) => boolean
   /** The carrier for payloads too large for a query; undefined until the agent has one. */
   readonly carrier: () => { readonly carrier: Pick<PayloadCarrier, 'share' | 'fetch'>; readonly maxBytes: number } | undefined
   readonly log: LogFunction
@@ -87,7 +90,7 @@ export class ReportedEvents {
     const flags = { canCoalesce: options.canCoalesce || undefined, wantsReport: options.wantsReport || undefined }
     const event: AimedEvent = { name, ...(await this.#carried(payload)), ...flags }
     const reachMs = roll.requiresAll ? REQUIRED_MS : event.content === undefined ? REPORT_MS : CARRIED_REPORT_MS
-    await this.#ask(AIMED_QUERY, event, queryFilters(to), roll, waitsOf(options, reachMs))
+    await this.#ask(AIMED_QUERY, event, queryFilters(to), roll, askingOf(options, reachMs))
     // An early version acknowledges the query without understanding it, and has not delivered the event.
     const able = new Set(all.flatMap((member) => (member.protocol > 0 ? member.name : [])))
     const members = roll.members.map((one) =>
@@ -107,7 +110,7 @@ export class ReportedEvents {
       canTake: (member) => !isMissing.has(member.name),
       requiresAll: options.requiresAll,
     })
-    await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, waitsOf(options, REPORT_MS))
+    await this.#ask(OUTCOME_QUERY, { name, time }, [], roll, askingOf(options, REPORT_MS))
     // The report from the trees counts only members that gossip, and no members at all if the sender is outbound. The remaining members are
     // counted by their replies.
     const { self } = this.#options.gossip
@@ -138,12 +141,13 @@ export class ReportedEvents {
   }
 
   /** Asks all members that the roll awaits, in as many queries as their names need. Ends when all have reported. */
-  async #ask(name: string, question: object, filters: readonly QueryFilter[], roll: RollCall, waits: Waits): Promise<void> {
+  async #ask(name: string, question: object, filters: readonly QueryFilter[], roll: RollCall, how: Asking): Promise<void> {
+    const { handlersMs, ...asking } = how
     const payload = Buffer.from(JSON.stringify(question))
     // Leave out Serf agents, which would log the query as unknown.
     const known = { type: 'tag', tag: POLYCAST_TAG, expression: '.' } as const
-    const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, timeoutMs: waits.timeoutMs }
-    await askMembers(this.#options, { name, payload, options, handlersMs: waits.handlersMs }, roll, () => undefined, this.#closing.signal)
+    const options = { filters: [...filters, known], wantsAck: true, wantsOutcome: true, relayFactor: 2, ...asking }
+    await askMembers(this.#options, { name, payload, options, handlersMs }, roll, () => undefined, this.#closing.signal)
   }
 
   // ---- the members ----
@@ -153,13 +157,11 @@ export class ReportedEvents {
     this.#outcomes.note(event, outcome)
   }
 
-  /** Handles an incoming query if it is `AIMED_QUERY` or `OUTCOME_QUERY`. Returns whether it did. */
-  take(query: IncomingQuery): boolean {
-    if (query.name === AIMED_QUERY) void this.#explain(query, this.#receive(query))
-    else if (query.name === OUTCOME_QUERY) {
-      const id = eventId.acceptJson(query.payload)
-      if (id !== undefined) void this.#explain(query, this.#outcomes.of(id))
-    } else return false
+  /** Handles an incoming query if it is `AIMED_QUERY` or `OUTCOME_QUERY`. Returns whether it did. `admit` checks its signer. */
+  take(query: IncomingQuery, admit: () => Promise<Admission>): boolean {
+    if (query.name === AIMED_QUERY) void this.#takeEvent(query, admit)
+    else if (query.name === OUTCOME_QUERY) void this.#takeQuestion(query, admit)
+    else return false
     return true
   }
 
@@ -167,7 +169,20 @@ export class ReportedEvents {
     this.#closing.abort()
   }
 
-  async #receive({ payload: bytes, from, time }: IncomingQuery): Promise<HandlerOutcome> {
+  async #takeEvent(query: IncomingQuery, admit: () => Promise<Admission>): Promise<void> {
+    const admission = await admit()
+    if (admission.isAdmitted) await this.#explain(query, this.#receive(query, admission.sender))
+    else if (admission.outcome !== undefined) await this.#explain(query, Promise.resolve(admission.outcome))
+  }
+
+  async #takeQuestion(query: IncomingQuery, admit: () => Promise<Admission>): Promise<void> {
+    const id = eventId.acceptJson(query.payload)
+    if (id === undefined) return
+    const asker = this.#options.hasHandler(id.name) ? await admit() : undefined
+    await this.#explain(query, this.#outcomes.of(id, asker?.isAdmitted === true ? asker.sender : undefined))
+  }
+
+  async #receive({ payload: bytes, from, time }: IncomingQuery, sender: string | undefined): Promise<HandlerOutcome> {
     const { deliver, log } = this.#options
     const aimed = aimedEvent.acceptJson(bytes)
     if (aimed === undefined) return { result: 'failed', reason: 'the event cannot be read here' }
@@ -185,9 +200,9 @@ export class ReportedEvents {
       })
       return { result: 'lost', reason }
     }
-    const event: UserEventRecord = { name, payload, time, canCoalesce, isAimed: true, sender: from }
+    const event: UserEventRecord = { name, payload, time, canCoalesce, isAimed: true, sender }
     deliver(event)
-    return aimed.wantsReport === true ? this.#outcomes.of(event) : { result: 'received' }
+    return aimed.wantsReport === true ? this.#outcomes.of(event, sender) : { result: 'received' }
   }
 
   async #payloadOf({ payload = '', content }: AimedEvent): Promise<Uint8Array> {
@@ -210,11 +225,11 @@ export class ReportedEvents {
   }
 }
 
-type Waits = Pick<Question, 'handlersMs'> & { readonly timeoutMs: number }
+type Asking = Pick<Question, 'handlersMs'> & Pick<EventOptions, 'signer'> & { readonly timeoutMs: number }
 
 /** A timeout of the sender covers everything. Without one, members have `reachMs` to acknowledge, and their handlers have longer. */
-function waitsOf({ reportMs, wantsReport }: EventOptions, reachMs: number): Waits {
-  return { timeoutMs: reportMs ?? reachMs, handlersMs: reportMs === undefined && wantsReport === true ? HANDLERS_MS : 0 }
+function askingOf({ reportMs, wantsReport, signer }: EventOptions, reachMs: number): Asking {
+  return { signer, timeoutMs: reportMs ?? reachMs, handlersMs: reportMs === undefined && wantsReport === true ? HANDLERS_MS : 0 }
 }
 
 /** The outcomes that mean that a member did not get the event. */

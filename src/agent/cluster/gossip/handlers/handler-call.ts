@@ -41,7 +41,8 @@ export function handlerEnvironment(event: HandlerEvent, self: Pick<Member, 'name
     environment[`SERF_${key}`] = clean
     environment[`POLYCAST_${key}`] = clean
   }
-  const sender = event.type === 'user' ? event.event.sender : event.type === 'query' ? event.query.from : undefined
+  const sender =
+    event.type === 'user' ? event.event.sender : event.type === 'query' && !event.query.isUnproven ? event.query.from : undefined
   return sender === undefined ? environment : { ...environment, POLYCAST_SENDER: sender.replaceAll('\0', '') }
 }
 

@@ -14,7 +14,7 @@ import type { CodedLog } from '../../../base/coded-log.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 import { MemberCoalescer, UserEventCoalescer } from './coalescer.ts'
-import { matchesEvent } from './event-filter.ts'
+import { matchesEvent, type EventKey } from './event-filter.ts'
 import type { Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
 import { describeEvent, handlerEnvironment, handlerInput, keyOf } from './handler-call.ts'
 import type { HandlerEvent } from './handler-call.ts'
@@ -124,6 +124,11 @@ export class EventHandlers {
       waiting.forEach(() => this.#options.onCall?.('dropped'))
     }
     endWaiting(before, 'the agent has other handlers now')
+  }
+
+  /** Whether some handler's filter matches. */
+  has(key: EventKey): boolean {
+    return this.#lanes.some(({ spec }) => matchesEvent(spec.filter, key))
   }
 
   /** Stops calling handlers, ends the running commands with all their processes, and waits for that. */

@@ -1,6 +1,7 @@
 /** Adapts the agent's membership, supply and table of errors to the options of a `Coordinator`. */
 import type { CoordinatorOptions } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { PolycastError, serialiseError } from '../../../base/errors.ts'
+import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { isReceiver, namesOf, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
@@ -9,10 +10,11 @@ import { outboundAddress } from '../../../../core/lib/outbound-address.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'time' | 'isTemporary'> {
   readonly graceMs: number
+  readonly inventory: Pick<Inventory, 'isDoubted'>
 }
 
 export function coordinatorOptions(
-  { calls, time, graceMs, isTemporary }: Parts,
+  { calls, time, graceMs, isTemporary, inventory }: Parts,
   order: OrderRecord,
   supply: SupplyLine,
   isNew: boolean,
@@ -35,7 +37,7 @@ export function coordinatorOptions(
         return (
           member && {
             status: member.status,
-            isStopped: member.isStopped === true,
+            isStopped: member.isStopped === true || inventory.isDoubted(name),
             isSeed: member.isSeed,
             address: calls.addressOf(member),
             loss: member.loss,

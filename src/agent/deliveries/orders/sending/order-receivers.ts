@@ -178,7 +178,9 @@ function refuseUnforeseen(text: string, earlier: readonly string[], known: reado
 async function machinesOf(parts: ReceiverParts, selector: Selector, isOffHarmless: boolean): Promise<Member[]> {
   const { calls, inventory } = parts
   const names = namesOf(selector)
-  const listed = new Set([calls.self, ...calls.others()].map(({ name }) => name))
+  const listed = new Set(
+    [calls.self, ...calls.others()].flatMap((member) => (isExpected(member) && member.swarmPort > 0 ? member.name : [])),
+  )
   const isAllListed = names.length > 0 && names.every((name) => listed.has(name))
   const unlisted = await (isAllListed ? Promise.resolve([]) : inventory.unlisted()).catch((error: unknown) => {
     if (isOffHarmless) return []

@@ -6,7 +6,7 @@ import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 
 export interface RetirementParts {
-  readonly inventory: Pick<Inventory, 'isHere' | 'retired'>
+  readonly inventory: Pick<Inventory, 'isHere' | 'retired' | 'isDoubted' | 'lookUp'>
   readonly clock: Clock
 }
 

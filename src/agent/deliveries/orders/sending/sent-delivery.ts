@@ -389,7 +389,11 @@ export class SentDelivery {
   }
 
   #watchMembers(): void {
-    this.#unwatch ??= this.#parts.calls.onChange(({ name }) => this.handle({ type: 'member', name }))
+    const { calls, inventory } = this.#parts
+    this.#unwatch ??= calls.onChange(({ name }) => {
+      if (inventory.isDoubted(name)) this.#then(inventory.lookUp(name), () => ({ type: 'member', name }))
+      else this.handle({ type: 'member', name })
+    })
   }
 
   #isToBeInvited(member: string): boolean {
