@@ -13,6 +13,18 @@ export async function findAccount(database: 'passwd' | 'group', name: string): P
   return listed ?? numberOf(name, await askSystem(database, name))
 }
 
+/** The ids of the users that were added to a group. Users who have it as their primary group are not listed there. */
+export async function findMembers(gid: number): Promise<number[]> {
+  const lineIn = (lines: string): string[] | undefined =>
+    lines
+      .split('\n')
+      .map((line) => line.split(':'))
+      .find((fields) => fields[2] === String(gid))
+  const fields = lineIn(await readFile('/etc/group', 'utf8').catch(() => '')) ?? lineIn(await askSystem('group', String(gid)))
+  const ids = await Promise.all((fields?.[3] ?? '').split(',').map((name) => findAccount('passwd', name)))
+  return ids.filter((id) => id !== undefined)
+}
+
 /** Finds the id in lines such as `www-data:x:33:…`. */
 function numberOf(name: string, lines: string): number | undefined {
   for (const line of lines.split('\n')) {

@@ -88,6 +88,8 @@ export interface ReceivedImages
   extends Pick<ReceivedPull, 'priority' | 'signal' | 'count'>, Pick<PackedImages, 'contentId' | 'images'>, Allowing {
   readonly load: Steps['load']
   readonly given: ImageSender
+  /** The holder of the limited token that has given the order, if one has. */
+  readonly holder: string | undefined
 }
 
 /** Images whose blobs are here. */

@@ -13,6 +13,6 @@ export function answerImageCalls(calls: Pick<Calls, 'handle'>, images: () => Pro
   calls.handle(IMAGES_RELAY, async (params) => (await images()).relaying.relay(params))
   calls.handle(IMAGES_FETCH, async (params) => (await images()).relaying.fetch(params))
   calls.handle(IMAGES_CHANGE, async (params, from) => (await images()).changes.obey(params, from.name))
-  calls.handle(IMAGES_ASK, async ({ key }, from) => (await images()).shared.asked(key, from.name))
-  calls.handle(IMAGES_TELL, async (params) => (await images()).shared.told(params))
+  calls.handle(IMAGES_ASK, async ({ key }, from) => (await images()).shared.asked(key, from))
+  calls.handle(IMAGES_TELL, async (params, from) => (await images()).shared.told(params, from))
 }

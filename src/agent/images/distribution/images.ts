@@ -10,9 +10,11 @@ import { trustedAuthorities } from '../../transfer/sources/authorities.ts'
 import { registryHeadTimeoutMs } from '../../transfer/sources/http-source.ts'
 import { SharedConnections } from '../../transfer/sources/shared-connections.ts'
 import { awakeClock } from '../../base/time/clock.ts'
-import { sourceSettings } from '../../operations/config/worker-settings.ts'
+import { memberSources, sourceSettings } from '../../operations/config/worker-settings.ts'
 import { BlobOrders } from './resolving/blob-orders.ts'
 import { ImageAccess } from './resolving/image-access.ts'
+import { OwnCredentials } from './resolving/own-credentials.ts'
+import { MirrorCallers } from './mirror/mirror-callers.ts'
 import { ImageChanges } from './keeping/image-changes.ts'
 import { StoredImages } from './keeping/stored-images.ts'
 import { ImagePacking, type PackingParts } from './sending/image-packing.ts'
@@ -78,7 +80,8 @@ export class Images {
   private constructor(options: ImagesOptions, book: ImageBook) {
     const { config, calls, clock, observer, guard } = options
     const onRebuild = (outcome: RebuildOutcome): void => observer.rebuilt(outcome)
-    const olderBuilds = ({ digest, size = Infinity }: BlobOrder): string[] => (size < MIN_BLOB_BYTES ? [] : book.known.olderBuilds(digest))
+    const olderBuilds = ({ digest, size = Infinity, preload }: BlobOrder): string[] =>
+      size < MIN_BLOB_BYTES ? [] : book.known.olderBuilds(digest, preload?.owner)
     const supply: BlobSupply = {
       open: (order, signal) => options.supply.open({ older: olderBuilds(order), onRebuild, ...order }, signal),
       held: (digest) => options.supply.held(digest),
@@ -87,15 +90,19 @@ export class Images {
     const settings = sourceSettings(config)
     const source = { ...settings, headTimeoutMs: registryHeadTimeoutMs(settings) }
     this.#book = book
+    // The table of options has validated this value.
+    const defaultHost = registryHost(config.mirrorRegistry)!
+    const isSecured = guard !== undefined
     const routes = new Routes({
       operator: options.operator,
       directory: config.engineSettings,
       insecure: config.mirrorInsecure,
+      named: [defaultHost, ...config.mirrorOpen],
       nodeName: calls.selfName,
       isOneMachine: isLoopback(calls.self.address),
       clock,
     })
-    const relay = new SeedRelay(calls)
+    const relay = new SeedRelay(calls, isSecured)
     const registry = new Registries({
       ...source,
       allowAddress: allowAllButMetadata,
@@ -106,15 +113,16 @@ export class Images {
       onAnswer: (code) => observer.askedRegistry(code),
     })
     this.#registry = registry
-    // The table of options has validated this value.
-    const defaultHost = registryHost(config.mirrorRegistry)!
-    const given = { ...options, supply, source, book, registry, routes, relay, defaultHost, isSecured: guard !== undefined }
+    const given = { ...options, supply, source, book, registry, routes, relay, defaultHost, isSecured }
     const isOpen = (host: string): boolean => isNamed(host, config.mirrorOpen)
-    const access = new ImageAccess({ ...given, queries: new RegistryQueries(registry), staleMs: config.staleTagsMs, isOpen })
+    const queries = new RegistryQueries(registry)
+    const own = new OwnCredentials({ ...given, queries, isOpen, memberSources: () => memberSources(config) })
+    const access = new ImageAccess({ ...given, queries, own, staleMs: config.staleTagsMs, isOpen })
     this.shared = access.shared
     const parts = {
       ...given,
       access,
+      own,
       isOpen,
       stored: new StoredImages(given),
       pulls: new PullNotes(book, clock),
@@ -138,7 +146,7 @@ export class Images {
     this.changes = new ImageChanges(parts)
     this.views = new ImageViews({ ...parts, known: book.known })
     this.relaying = new RelayService(parts)
-    this.mirror = new Mirror(parts)
+    this.mirror = new Mirror({ ...parts, callers: new MirrorCallers(config.engineSettings, clock) })
   }
 
   static async open(options: ImagesOptions): Promise<Images> {

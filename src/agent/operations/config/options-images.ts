@@ -36,7 +36,7 @@ export const IMAGE_OPTIONS = {
     default: [],
     placeholder: 'HOST',
     summary: 'registry whose private images every node may have; may be repeated',
-    doc: "Registries, as HOST or HOST:PORT, whose manifests and layers the mirror serves to any client that knows their digest, without asking the registry for permission. That saves a request for each pull secret, and lets machines without one pull the cluster's images by digest. Use it only in clusters with one tenant. Tags are still resolved by the registry.",
+    doc: "Registries, as HOST or HOST:PORT, whose manifests and layers the mirror serves to any client that knows their digest, without asking the registry for permission. That saves a request for each pull secret, and lets machines without one pull the cluster's images by digest. Every client of the mirror also gets their sent images, and all that the agent's own login opens there. Use it only in clusters with one tenant. Tags are still resolved by the registry.",
   },
   registriesFile: {
     key: 'registries-file',

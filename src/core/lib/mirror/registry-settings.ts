@@ -18,6 +18,11 @@ export const ENGINE_HEADER = 'polycast-engine'
 export const SETTINGS_ENGINES = ['containerd', 'k3s', 'crio', 'podman', 'docker'] as const
 export type SettingsEngine = (typeof SETTINGS_ENGINES)[number]
 
+/** The file beside an engine's settings that lists the ids of the users who run it without root, one in each line. */
+export function usersFileOf(engine: SettingsEngine): string {
+  return `${engine}.users`
+}
+
 /** How a host is reached. Relative paths begin at the directory of the settings' file. */
 export interface HostSettings {
   /** Files with certificate authorities in PEM, which are trusted beside the machine's. */
@@ -29,9 +34,7 @@ export interface HostSettings {
   /** True if the host speaks plain HTTP, and false if it speaks TLS even on loopback. The scheme of an upstream's `url` overrides this. */
   readonly http?: boolean | undefined
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /**
-   * A file with `USER:PASSWORD`, the agent's own login. Every client of the cluster can pull the images that this login gives access to.
-   */
+  /** A file with `USER:PASSWORD`, the agent's own login. */
   readonly login?: string | undefined
 }
 
@@ -67,6 +70,8 @@ export interface RegistrySettings extends HostSettings {
   readonly blocked?: boolean | undefined
   /** With `seeds`, other members never connect to the upstreams. */
   readonly via?: 'any' | 'seeds' | undefined
+  /** With true, every member may have the images that the agent's login, client certificate and headers open. */
+  readonly shared?: boolean | undefined
   /** The engine's files that this entry was made from. If one of them has changed, the entry is outdated. */
   readonly inputs?: readonly SettingsInput[] | undefined
 }

@@ -157,7 +157,7 @@ export class BlobReadings {
     if (elsewhere !== undefined && !(elsewhere.at === 'whole' && elsewhere.contentId === gone)) throw new KnownElsewhere(elsewhere)
     progress.isOpening = true
     waiters.notify(digest)
-    const { url, headers, tls } = (await source.locate?.(broken)) ?? source
+    const { url, headers, tls, memberSources } = (await source.locate?.(broken)) ?? source
     const key = await locks?.keyToRead(by)
     const parts = register.parts(digest).filter((part) => locks?.mayReuse(part, key) ?? true)
     log.info({ source: loggable(url), digest, parts: parts.length }, 'reading a blob from its registry')
@@ -172,6 +172,7 @@ export class BlobReadings {
       url,
       headers,
       ...(tls && { tls }),
+      ...(memberSources !== undefined && { memberSources }),
       ...proof,
       ...(size === undefined ? {} : { bytes: size }),
       parts,

@@ -15,6 +15,8 @@ export interface BlobPlace {
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
   readonly tls?: SourceTls | undefined
+  /** See `UrlSource`. */
+  readonly memberSources?: string | undefined
 }
 
 export interface BlobSource extends BlobPlace {
@@ -29,6 +31,8 @@ export interface BlobSource extends BlobPlace {
 export interface Preload {
   /** Defaults to this node's option. */
   readonly priority?: Priority | undefined
+  /** The holder of a limited token, who may learn nothing of other people's blobs. */
+  readonly owner?: string | undefined
 }
 
 /** A request for a blob. */

@@ -72,7 +72,7 @@ export async function askSeeds<T>(
     try {
       return await ask(name)
     } catch (error) {
-      if (!isNodeFault(error)) throw error
+      if (!isNodeFault(error) && !isPolycastError(error, 'not-a-seed')) throw error
       reason = `${name} says: ${asPolycastError(error).message}`
       if (isPolycastError(error, 'bad-request')) isOutage = false
     }

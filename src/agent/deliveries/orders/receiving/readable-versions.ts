@@ -1,7 +1,13 @@
 /** The size of a difference tells how alike two versions are. So an order gets one only from a version that its signer may read. */
 import { identityIn } from '../../../security/access/signed-order.ts'
-import { isLimited } from '../../../security/access/token-limits.ts'
+import { holderOf, isLimited } from '../../../security/access/token-limits.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
+
+/** The holder of the limited token that has signed an order; undefined for any other signer. */
+export function limitedHolderOf({ signed }: InboundRecord): string | undefined {
+  const signer = identityIn(signed)
+  return signer !== undefined && isLimited(signer) ? holderOf(signer) : undefined
+}
 
 /** `earlier` are the orders that this node has received. `tracker` is the member that would make the difference. */
 export function mayOrdererRead({ signed }: InboundRecord, earlier: Iterable<InboundRecord>, contentId: string, tracker: string): boolean {

@@ -22,6 +22,8 @@ export type AccessRecord =
   | { readonly t: 'challenge'; readonly repository: string; readonly challenge: string }
   /** The key of a blob in a repository, `REPOSITORY@DIGEST`. The blob's bytes on the same disk give it too. */
   | { readonly t: 'key'; readonly blob: string; readonly key: string }
+  /** An order of a limited token has brought this blob. See `Preload.owner`. */
+  | { readonly t: 'owned'; readonly owner: string; readonly digest: string }
 
 const MAX_REPOSITORIES = 1024
 const MAX_LOGINS_OF_REPOSITORY = 32
@@ -32,6 +34,7 @@ export class AccessKnowledge {
   readonly #logins: Map<string, readonly KnownLogin[]> = new Map()
   readonly #challenges: Map<string, string> = new Map()
   readonly #keys: Map<string, string> = new Map()
+  readonly #owned: Map<string, AccessRecord> = new Map()
 
   apply(record: AccessRecord): void {
     switch (record.t) {
@@ -48,6 +51,8 @@ export class AccessKnowledge {
         return remember(this.#challenges, record.repository, record.challenge, MAX_REPOSITORIES)
       case 'key':
         return remember(this.#keys, record.blob, record.key, MAX_KEYS)
+      case 'owned':
+        return remember(this.#owned, `${record.owner} ${record.digest}`, record, MAX_KEYS)
     }
   }
 
@@ -55,6 +60,7 @@ export class AccessKnowledge {
     for (const logins of this.#logins.values()) yield* logins
     for (const [repository, challenge] of this.#challenges) yield { t: 'challenge', repository, challenge }
     for (const [blob, key] of this.#keys) yield { t: 'key', blob, key }
+    yield* this.#owned.values()
   }
 
   logins(repository: string): readonly KnownLogin[] {
@@ -63,6 +69,10 @@ export class AccessKnowledge {
 
   challenge(repository: string): string | undefined {
     return this.#challenges.get(repository)
+  }
+
+  isOwned(owner: string, digest: string): boolean {
+    return this.#owned.has(`${owner} ${digest}`)
   }
 
   key(blob: string): string | undefined {

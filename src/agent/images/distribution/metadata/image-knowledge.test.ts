@@ -35,6 +35,15 @@ test('the layer at the same place of the last image comes first, then older ones
   assert.deepEqual(known.olderBuilds(digestOf('unknown')), [])
 })
 
+test('a limited token has only its own earlier layers as older builds, also after a restart', () => {
+  const before = knowing({ own: 500 }, { secret: 510 }, { guess: 520 })
+  before.apply({ t: 'owned', owner: 'ci', digest: digestOf('own') })
+  const known = new ImageKnowledge()
+  for (const record of before.records()) known.apply(record)
+  assert.deepEqual(known.olderBuilds(digestOf('guess'), 'ci'), [digestOf('own')])
+  assert.deepEqual(known.olderBuilds(digestOf('guess'), 'other'), [])
+})
+
 test('among the services of one repository, shared layers count first, then a similar size', () => {
   const known = knowing({ base: 900, web1: 500 }, { base: 900, jobs: 700 }, { other: 900, mail: 500 }, { base: 900, web2: 505 })
   assert.deepEqual(known.olderBuilds(digestOf('web2')), ['web1', 'jobs', 'mail'].map(digestOf))

@@ -154,6 +154,7 @@ export class ImageKnowledge {
       case 'no-login':
       case 'challenge':
       case 'key':
+      case 'owned':
         return this.access.apply(record)
       case 'blob': {
         const { digest, t: _, ...figures } = record
@@ -223,8 +224,9 @@ export class ImageKnowledge {
    * Blobs that may be older builds of this one, the likeliest first. They are the layers at the same position in other manifests of the
    * same repository, counted from the first layer or from the last. A repository may hold several services and platforms, so they are
    * ranked: by the same platform, the number of shared layers, a similar size, and last by age.
+   * The size of a difference tells how alike two blobs are, so an `owner` gets only its own.
    */
-  olderBuilds(digest: string): string[] {
+  olderBuilds(digest: string, owner?: string): string[] {
     const found: { readonly digest: string; readonly rank: readonly number[] }[] = []
     for (const digests of this.#repositories.values()) {
       const images = [...digests].flatMap((manifest) => this.#manifests.get(manifest) ?? [])
@@ -240,6 +242,7 @@ export class ImageKnowledge {
         const sharedLayers = layers.filter((layer) => own.has(layer.digest)).length
         for (const layer of [layers[at], layers.at(at - newest.length)]) {
           if (layer === undefined || own.has(layer.digest) || !isAlike(layer, newest[at]!, MAX_GROWTH)) continue
+          if (owner !== undefined && !this.access.isOwned(owner, layer.digest)) continue
           found.push({ digest: layer.digest, rank: [+isSamePlatform, sharedLayers, +isAlike(layer, newest[at]!, USUAL_GROWTH)] })
         }
       }

@@ -57,7 +57,7 @@ test('no member gets a private manifest from another, also after a restart; a pu
   const n1 = await bed.start('n1')
   for (const { service } of [n1, nodes[1]!]) {
     const isGiven = async ({ digest }: MockManifest): Promise<boolean> =>
-      'answer' in (await (await service.images()).shared.asked(`manifest ${digest}`, 'n3'))
+      'answer' in (await (await service.images()).shared.asked(`manifest ${digest}`, { name: 'n3' }))
     assert.deepEqual([await isGiven(image), await isGiven(open)], [false, true])
   }
 })

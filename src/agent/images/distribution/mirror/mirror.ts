@@ -16,6 +16,7 @@ import { FailureLog } from '../../../base/serving/failure-log.ts'
 import type { Refusal, Resolved } from '../resolving/image-access.ts'
 import type { BlobOrigin, Target } from '../metadata/image-knowledge.ts'
 import type { RegistryResponse } from '../registry/registry-response.ts'
+import type { MirrorCallers } from './mirror-callers.ts'
 import { toldError, toldRefusal, type MirrorError, type RequestKind } from './mirror-errors.ts'
 import { readRequest, type MirrorRequest, type RequestTarget } from './mirror-request.ts'
 import type { PullNotes } from '../metadata/pull-notes.ts'
@@ -40,6 +41,7 @@ export interface MirrorObserver {
 export interface MirrorOptions extends BlobStreamParts, SentImageParts, Omit<RequestTarget, 'target' | 'hasHost'> {
   readonly registry: Registries
   readonly routes: Routes
+  readonly callers: MirrorCallers
   readonly pulls: PullNotes
   readonly observer: MirrorObserver
   /** Only this machine reaches the mirror, so a request with another host name comes from a web page. */
@@ -99,8 +101,9 @@ export class Mirror {
       const namespace = URL.parse(target, 'http://mirror.invalid')?.searchParams.get('ns') ?? ''
       if ('repository' in asked && registryHost(namespace) === asked.repository.host) response.setHeader('oci-namespace', namespace)
       kind = asked.kind
-      const sent = sentAnswer(this.#options, asked, request)
-      const routed = sent === undefined ? this.#routed(asked, request) : asked
+      const isGuest = asked.kind === 'ping' || (await this.#options.callers.isGuest(request.socket))
+      const sent = sentAnswer(this.#options, asked, isGuest)
+      const routed = sent === undefined ? this.#routed(asked, request, isGuest) : asked
       if (routed.kind !== 'ping' && sent === undefined) {
         const { repository } = routed
         exchange = { ...exchange, repository, credential: this.#options.access.loginsOf(repository).credentialOf(credential) }
@@ -134,11 +137,22 @@ export class Mirror {
       throw fail('mirror-unsupported', { reason: `it is read-only and does not accept ${method.slice(0, 16)}` })
   }
 
-  /** Gives the repository the upstreams of the engine that asks. Errors: registry-blocked, registry-settings-unusable. */
-  #routed(asked: MirrorRequest, { headers }: IncomingMessage): MirrorRequest {
+  /**
+   * Gives the repository the upstreams of the engine that asks. A guest cannot choose the host: it would reach any address with the agent's
+   * rights, and a registry of its own could claim the blobs of others.
+   * Errors: registry-blocked, registry-settings-unusable, request-refused.
+   */
+  #routed(asked: MirrorRequest, { headers }: IncomingMessage, isGuest: boolean): MirrorRequest {
     if (asked.kind === 'ping') return asked
-    const route = this.#options.routes.forRequest(asked.repository, asked.naming, headers[ENGINE_HEADER]?.toString())
-    return { ...asked, repository: { ...asked.repository, route } }
+    const { routes, isOpen } = this.#options
+    const { repository } = asked
+    const own = routes.forRequest(repository, asked.naming, headers[ENGINE_HEADER]?.toString())
+    const route = isGuest && !isOpen(repository.host) ? own.forGuest() : own
+    if (route.isForGuest && !route.isNamed) {
+      const fix = "Name the registry in the agent's registries-file, or this user with: sudo polycast image setup --user NAME"
+      throw fail('request-refused', { reason: `the agent's settings name neither ${repository.host} nor the caller. ${fix}` })
+    }
+    return { ...asked, repository: { ...repository, route } }
   }
 
   #answer(asked: MirrorRequest, exchange: Exchange): Promise<void> | void {

@@ -1,6 +1,4 @@
 /** Finds the answers of the mirror that come from an image that was sent here. No registry is asked for these (spec 12 §12). */
-import type { IncomingMessage } from 'node:http'
-import { isLoopback } from '../../../base/addresses.ts'
 import { fail } from '../../../base/errors.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
@@ -12,7 +10,6 @@ import type { MirrorRequest } from './mirror-request.ts'
 export interface SentImageParts {
   readonly book: ImageBook
   readonly supply: BlobSupply
-  readonly isSecured: boolean
   /** The registry for requests that name none. */
   readonly defaultHost: string
   /** Whether the option mirror-open names a registry. */
@@ -24,8 +21,8 @@ export type SentAnswer =
   | { readonly kind: 'blob'; readonly digest: string; readonly size: number; readonly open: (signal: AbortSignal) => Promise<BlobStream> }
   | { readonly kind: 'referrers' }
 
-/** Undefined if the request is for the registry. In a secured cluster only the clients of this machine see a sent image. */
-export function sentAnswer(parts: SentImageParts, asked: MirrorRequest, { socket }: IncomingMessage): SentAnswer | undefined {
+/** Undefined if the request is for the registry. A guest sees no sent image. */
+export function sentAnswer(parts: SentImageParts, asked: MirrorRequest, isGuest: boolean): SentAnswer | undefined {
   if (asked.kind === 'ping' || asked.kind === 'tags') return undefined
   const { known } = parts.book
   const reference = asked.kind === 'manifest' ? asked.reference : asked.kind === 'blob' ? asked.digest : asked.path.split('/')[1]!
@@ -34,9 +31,7 @@ export function sentAnswer(parts: SentImageParts, asked: MirrorRequest, { socket
   const isOfHub = asked.naming === 'none' && asked.repository.host === parts.defaultHost && sentIn(asked.repository) === undefined
   const { host, name } = isOfHub ? repositoryAt(DOCKER_HUB, asked.repository.name) : asked.repository
   const pin = sentIn({ host, name })
-  const { remoteAddress = '', localAddress } = socket
-  const mayRead = !parts.isSecured || isLoopback(remoteAddress) || remoteAddress === localAddress || parts.isOpen(host)
-  if (pin === undefined || !mayRead) return undefined
+  if (pin === undefined || (isGuest && !parts.isOpen(host))) return undefined
   if (asked.kind === 'referrers') return { kind: 'referrers' }
   if (asked.kind === 'manifest') {
     const manifest = known.manifest(reference === pin.tag ? pin.digest : reference)

@@ -3,11 +3,13 @@ import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ByteCounter } from '../../../deliveries/orders/image-kind.ts'
 import { onAbort } from '../../../base/waiting.ts'
+import type { ImageBook } from '../metadata/image-book.ts'
 import type { PullNotes } from '../metadata/pull-notes.ts'
 import type { Descriptor } from '../oci-manifest.ts'
 import { wholeBlob } from './whole-blob.ts'
 
 export interface GatheringParts extends Pick<Node, 'dataPlane'> {
+  readonly book: ImageBook
   readonly pulls: PullNotes
 }
 
@@ -18,14 +20,16 @@ export type OpenBlob = (finish: (opened: ArrivingBlob) => Promise<ArrivingBlob>)
 const MAX_AT_ONCE = 4
 
 export class BlobGathering {
+  readonly #owner: string | undefined
   readonly #parts: GatheringParts
   readonly #count: ByteCounter
   readonly #signal: AbortSignal
   readonly #arriving: Map<string, ArrivingBlob> = new Map()
   readonly #counts = { haveBytes: 0, totalBytes: 0, receivedBytes: 0, reusedBytes: 0 }
 
-  /** The blobs are released when the signal aborts. */
-  constructor(parts: GatheringParts, count: ByteCounter, signal: AbortSignal) {
+  /** The blobs are released when the signal aborts. `owner` is as in `Preload`. */
+  constructor(parts: GatheringParts, count: ByteCounter, signal: AbortSignal, owner?: string) {
+    this.#owner = owner
     this.#parts = parts
     this.#count = count
     this.#signal = signal
@@ -78,6 +82,7 @@ export class BlobGathering {
       if (blob?.from === 'difference') from = blob.from
       onAbort(signal, () => blob?.release())
       const receivedBytes = from === 'disk' ? 0 : Math.min(size, blob?.receivedBytes ?? size)
+      if (this.#owner !== undefined) this.#parts.book.note({ t: 'owned', owner: this.#owner, digest })
       this.#counts.receivedBytes += receivedBytes
       this.#counts.reusedBytes += size - receivedBytes
       this.#count(this.#counts)

@@ -12,20 +12,20 @@ import type { BlobOrders } from '../resolving/blob-orders.ts'
 import type { ImageAccess } from '../resolving/image-access.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import { inlineBytes, isSchema1, MAX_CONFIG_BYTES, platformText, SCHEMA_1, type Descriptor } from '../oci-manifest.ts'
-import type { PullNotes } from '../metadata/pull-notes.ts'
+import type { OwnCredentials } from '../resolving/own-credentials.ts'
 import { formatImage } from '../reference.ts'
 import { MAX_LACKS, type OfferedMetadata, type Standing } from './preheat-messages.ts'
 import { blobsOfImage } from './image-parts.ts'
 import { isOnlyInline, openListed } from './listed-blob.ts'
 import { unlessMissing } from './missing-parts.ts'
 import { ownPlatform, runsOn } from './platforms.ts'
-import { BlobGathering } from './blob-gathering.ts'
+import { BlobGathering, type GatheringParts } from './blob-gathering.ts'
 import type { ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 
-export interface ImageDownloadParts extends Pick<Node, 'dataPlane' | 'clock' | 'log'> {
+export interface ImageDownloadParts extends GatheringParts, Pick<Node, 'clock' | 'log'> {
   readonly access: ImageAccess
-  readonly pulls: PullNotes
+  readonly own: OwnCredentials
   readonly orders: BlobOrders
   readonly supply: BlobSupply
 }
@@ -148,12 +148,11 @@ export class ImageDownload {
 
   async #manifest({ digest, size }: Pick<Descriptor, 'digest' | 'size'>, entry?: Descriptor): Promise<KnownManifest> {
     const { access } = this.#parts
-    const { repository, isPublic } = this.#pull.image
+    const { repository } = this.#pull.image
     for (let isFirst = true; ; isFirst = false) {
       const known = access.known(repository, digest)
       if (known !== undefined) return known
-      // The registry is asked again only if the coordinator can no longer help.
-      if (isPublic && (isFirst || !this.#isHelped)) {
+      if (this.#readsItself(isFirst)) {
         const found = await this.#anonymously(async () =>
           unlessMissing(access, { repository, reference: digest, entry }, await access.fetch(repository, digest, undefined, size)),
         )
@@ -161,6 +160,12 @@ export class ImageDownload {
       }
       await this.#untilGiven(digest)
     }
+  }
+
+  /** The registry is asked again only if the coordinator can no longer help. This node's own login may then open a private image too. */
+  #readsItself(isFirst: boolean): boolean {
+    const { repository, isPublic } = this.#pull.image
+    return isPublic ? isFirst || !this.#isHelped : !this.#isHelped && this.#parts.own.isPrivate(repository)
   }
 
   get #isHelped(): boolean {
@@ -175,6 +180,8 @@ export class ImageDownload {
       const isOtherRoute = this.#originRoute !== this.#parts.access.routeOf(this.#pull.image.repository).id
       const avoidable = [...UNREACHABLE, ...(this.#hasLogin || isOtherRoute ? FORBIDDEN : []), ...(isOtherRoute ? MISSING : [])]
       if (this.#isHelped && isPolycastError(error) && avoidable.includes(error.code)) return undefined
+      if (!this.#pull.image.isPublic && isPolycastError(error) && [...UNREACHABLE, ...FORBIDDEN, ...MISSING].includes(error.code))
+        return undefined
       throw error
     }
   }
@@ -190,7 +197,7 @@ export class ImageDownload {
     if (isPublic && (await isOnlyInline(this.#parts, request))) return undefined
     for (let isFirst = true; ; isFirst = false) {
       if (this.#onlyInline.includes(digest) && inlineBytes(listed) !== undefined) return undefined
-      if (isPublic && (isFirst || !this.#isHelped)) {
+      if (this.#readsItself(isFirst)) {
         const opened = await this.#anonymously(() => openListed(this.#parts, request, signal).then(finish))
         if (opened !== undefined) return opened
       }

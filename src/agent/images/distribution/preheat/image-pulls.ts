@@ -7,6 +7,7 @@ import { isMadeId, newId } from '../../../deliveries/orders/ids.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import { Queues } from '../../../base/queues.ts'
 import type { Resolved } from '../resolving/image-access.ts'
+import type { OwnCredentials } from '../resolving/own-credentials.ts'
 import { isSchema1, SCHEMA_1 } from '../oci-manifest.ts'
 import { formatImage, parseImage, type Repository } from '../reference.ts'
 import type { Credential } from '../registry/credential.ts'
@@ -19,6 +20,7 @@ import type { PullCoordination, PullCoordinationParts } from './pull-coordinatio
 
 interface Parts extends PullCoordinationParts {
   readonly coordination: PullCoordination
+  readonly own: OwnCredentials
   /** The registry for image names that have none. */
   readonly defaultHost: string
 }
@@ -97,7 +99,8 @@ export class ImagePulls {
     if (!isSame || (image !== undefined && !isDeepStrictEqual(image.platforms, order.platforms ?? [])))
       throw fail('bad-request', { reason: `the id ${known.id} belongs to another order` })
     if (here === undefined || image === undefined) return deliveries.cluster.watch(known)
-    if (image.isPublic || known.endedAt !== undefined || order.credential === undefined || coordination.isProviding(known.id)) return here
+    const hasLogin = order.credential !== undefined || (!image.isPublic && this.#parts.own.isPrivate(image.repository))
+    if (image.isPublic || known.endedAt !== undefined || !hasLogin || coordination.isProviding(known.id)) return here
     const found = await this.#find(image.repository, image.digest, order.credential)
     return coordination.provide(known.id, found, () => Promise.resolve(here))
   }
@@ -107,7 +110,7 @@ export class ImagePulls {
    * refusal.
    */
   async #find(repository: Repository, reference: string, credential: Credential): Promise<Provided> {
-    const { access } = this.#parts
+    const { access, own } = this.#parts
     const forAll = await access.resolve(repository, reference, undefined)
     const isPublic = forAll === undefined || !('refusal' in forAll)
     // A stale answer is not enough, because it may hide a refusal at the rate limit for anonymous pulls. The credential is tried then.
@@ -126,6 +129,6 @@ export class ImagePulls {
     const last = 'refusal' in first && isPublic && credential !== undefined ? await fetch(credential) : first
     const top = unlessMissing(access, { repository, reference: target?.digest ?? reference }, last)
     if (top.content.fault !== undefined) throw fail('image-unsupported', { name, reason: top.content.fault })
-    return { repository, top, isPublic, credential }
+    return { repository, top, isPublic: isPublic && !own.isPrivate(repository), credential }
   }
 }

@@ -8,13 +8,11 @@ import { NO_TICKET, type CancelResult } from '../../../deliveries/orders/deliver
 import type { Receipt } from '../../../deliveries/orders/delivery-info.ts'
 import { pinnedName, type OrderedImage, type ReceivedPull } from '../../../deliveries/orders/image-kind.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { ImageBook } from '../metadata/image-book.ts'
 import { ImageDownload, type ImageDownloadParts } from './image-download.ts'
 import { IMAGES_STANDING, type BringParams, type OfferedMetadata, type LeaveParams, type Standing } from './preheat-messages.ts'
 
 interface Parts extends ImageDownloadParts, Pick<Node, 'calls'> {
   readonly deliveries: Deliveries
-  readonly book: ImageBook
 }
 
 /** The most offers whose manifests and keys wait for the start of their fetch. */

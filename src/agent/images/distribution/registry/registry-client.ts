@@ -211,9 +211,14 @@ export class RegistryClient {
 
   /** The headers of the settings may be secret, so they do not go to a token server on another host. */
   #placeOf(url: URL, authorization: string | undefined): BlobPlace {
-    const { headers, tls } = this.#options.endpoint
+    const { headers, tls, memberSources } = this.#options.endpoint
     const own = url.origin === this.#root.origin ? headers : {}
-    return { url: url.href, headers: { ...own, via: `1.1 ${OWN_MARK}`, ...(authorization !== undefined && { authorization }) }, tls }
+    return {
+      url: url.href,
+      headers: { ...own, via: `1.1 ${OWN_MARK}`, ...(authorization !== undefined && { authorization }) },
+      tls,
+      memberSources,
+    }
   }
 }
 

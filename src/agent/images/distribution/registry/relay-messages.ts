@@ -10,11 +10,14 @@ import type { Inferred } from '../../../base/inferred.ts'
 export interface RoutedParams {
   readonly repository: Repository
   readonly places: string
+  /** The member's client may not use the seed's credentials. */
+  readonly isForGuest?: boolean | undefined
 }
 
 const routed = {
   repository: z.object({ host: z.string().refine((host) => registryHost(host) === host), name: z.string().refine(isRepositoryName) }),
   places: z.string().max(64),
+  isForGuest: z.boolean().optional(),
 }
 const PATH = /^(?:(?:manifests|blobs|referrers)\/\w[\w.:-]*|tags\/list)(?:\?[\w%&=.*+-]*)?$/
 

@@ -122,7 +122,8 @@ export class Registries {
 
   #clientOf({ endpoint }: Upstream): RegistryClient {
     const key = JSON.stringify(endpoint)
-    const client = this.#clients.get(key) ?? new RegistryClient({ ...this.#options, tls: endpoint.tls, endpoint })
+    const client =
+      this.#clients.get(key) ?? new RegistryClient({ ...this.#options, tls: endpoint.tls, memberSources: endpoint.memberSources, endpoint })
     this.#clients.delete(key)
     this.#clients.set(key, client)
     if (this.#clients.size > MAX_CLIENTS) {

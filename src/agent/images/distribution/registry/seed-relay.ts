@@ -14,8 +14,10 @@ const TIMEOUT_MS = 360_000
 
 export class SeedRelay {
   readonly #calls: Calls
+  readonly #isSecured: boolean
 
-  constructor(calls: Calls) {
+  constructor(calls: Calls, isSecured: boolean) {
+    this.#isSecured = isSecured
     this.#calls = calls
   }
 
@@ -40,11 +42,13 @@ export class SeedRelay {
 
   /** Tries the seeds in the order that the key gives. */
   #call<P extends RoutedParams, R>(call: NodeCall<P, R>, params: P, key: string, signal?: AbortSignal): Promise<R> {
-    const ask = (name: string): Promise<R> => this.#calls.call({ name }, call, params, { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) })
+    // The answer chooses the image behind a tag, and a member can call itself a seed in gossip.
+    const options = { timeoutMs: TIMEOUT_MS, needsSeedRole: this.#isSecured, ...(signal && { signal }) }
+    const ask = (name: string): Promise<R> => this.#calls.call({ name }, call, params, options)
     return askSeeds(this.#calls, key, ask, (reason) => fail('registry-failed', { host: params.repository.host, reason }))
   }
 }
 
-function routedOf({ host, name }: Repository, { placesId }: Route): RoutedParams {
-  return { repository: { host, name }, places: placesId }
+function routedOf({ host, name }: Repository, { placesId, isForGuest }: Route): RoutedParams {
+  return { repository: { host, name }, places: placesId, ...(isForGuest && { isForGuest }) }
 }

@@ -130,11 +130,11 @@ export class BlobOrders {
     const ofSeed = relay.isNeeded(route) ? await relay.fetch({ ...blob, isForKey: true }, route, signal) : undefined
     if (ofSeed !== undefined) return ofSeed
     if (way.source === undefined) throw way.failure!
-    const { url, headers, tls } = (await way.source.locate?.()) ?? way.source
+    const { url, headers, tls, memberSources } = (await way.source.locate?.()) ?? way.source
     const { repository, digest, size, credential } = blob
     const totalBytes = size ?? (await access.registryOnBlob(repository, digest, credential)).size
     if (totalBytes === undefined) throw fail('source-failed', { url, reason: 'it does not report the size of the blob' })
-    const options = { ...source, headers, tls }
+    const options = { ...source, headers, tls, memberSources }
     const read = (http: HttpSourceOptions): Promise<string> => readBlobKey(createHttpSource(new URL(url), http), digest, totalBytes, signal)
     return totalBytes > MAX_SHORT_BYTES ? read(options) : this.#parts.connections.use(options, read)
   }

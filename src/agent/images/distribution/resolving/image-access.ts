@@ -12,18 +12,18 @@
  * node. For blobs see blob-orders.ts.
  */
 import { remember } from '../../../base/remember.ts'
-import type { Node } from '../../../cluster/node/node.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { EncodedManifest, KnownManifest, KnownReference, Target } from '../metadata/image-knowledge.ts'
 import { MAX_SHARED_CHARACTERS, type RegistryResponse } from '../registry/registry-response.ts'
 import type { Route } from '../settings/registry-route.ts'
-import type { Routes } from '../settings/route-choice.ts'
-import { SharedQueries } from './shared-queries.ts'
+import { askerOf } from './member-questions.ts'
+import type { OwnCredentials, OwnCredentialsParts } from './own-credentials.ts'
+import { MANIFEST, SharedQueries } from './shared-queries.ts'
 import { hasDigest } from '../oci-manifest.ts'
 import { isDigest, type ImageName, type Repository } from '../reference.ts'
 import { credentialKey, type Credential } from '../registry/credential.ts'
 import { isRateLimit, refusalError } from '../registry/refusal-error.ts'
-import { isOutage, isPassing, type RegistryQueries } from '../registry/registry-queries.ts'
+import { isOutage, isPassing } from '../registry/registry-queries.ts'
 import { KnownLogins, type ToldLogin } from './known-logins.ts'
 import { FRESH_MS, Rights } from './repository-rights.ts'
 
@@ -56,14 +56,11 @@ export interface RepositoryLogins {
   credentialOf(header: string | undefined): Credential
 }
 
-export interface ImageAccessOptions extends Pick<Node, 'calls' | 'clock' | 'isSecured'> {
-  readonly queries: RegistryQueries
+export interface ImageAccessOptions extends Omit<OwnCredentialsParts, 'memberSources'> {
   readonly book: ImageBook
-  readonly routes: Routes
+  readonly own: OwnCredentials
   /** How long the last answers of a silent registry stay valid, ms. */
   readonly staleMs: number
-  /** Whether manifests and blobs of a registry go to any client that knows their digest. */
-  readonly isOpen: (host: string) => boolean
 }
 
 /** After a repository has failed, it is not asked about manifests and blobs that are known for this long, ms. */
@@ -78,7 +75,6 @@ const MAX_PROVEN_BLOBS = 4096
 const MAX_SHARED_BYTES = (MAX_SHARED_CHARACTERS / 4) * 3
 
 const HEAD = 'head '
-const MANIFEST = 'manifest '
 
 export class ImageAccess {
   readonly shared: SharedQueries
@@ -94,7 +90,11 @@ export class ImageAccess {
 
   constructor(options: ImageAccessOptions) {
     this.#options = options
-    this.shared = new SharedQueries(options, { recall: (key) => this.#recall(key), remember: (key, given) => this.#remember(key, given) })
+    this.shared = new SharedQueries(options, {
+      recall: (key) => this.#recall(key),
+      remember: (key, given) => this.#remember(key, given),
+      askerOf: (key) => askerOf(options, key),
+    })
     this.#rights = new Rights(options.clock)
     this.#logins = new KnownLogins(options)
     for (const [repository, at] of options.book.known.publicRepositories)
@@ -103,7 +103,7 @@ export class ImageAccess {
 
   /** A client's access to a manifest or blob. */
   rightOf(repository: Repository, credential: Credential, digest: string): Right {
-    const { isSecured, isOpen } = this.#options
+    const { isSecured, isOpen, own } = this.#options
     if (!isSecured || isOpen(repository.host)) return { shown: credential, isPublic: true, isLetIn: true }
     const name = this.#scopeOf(repository)
     const isProven = (maxAgeMs?: number): boolean => credential !== undefined && this.#rights.isProven(name, credential, maxAgeMs)
@@ -111,7 +111,8 @@ export class ImageAccess {
     const staleMs = this.#staleMsOf(name, digest)
     // Only a member may have claimed that the repository is public. Reading it without a credential puts that to the test.
     const isSaidPublic = this.#rights.may(name, undefined) || this.#rights.may(name, undefined, staleMs)
-    if (credential === undefined || isSaidPublic) return { shown: undefined, isPublic: true, isLetIn: false }
+    const isOwn = own.isPrivate(repository)
+    if (credential === undefined || isSaidPublic) return { shown: undefined, isPublic: !isOwn, isLetIn: isOwn && isSaidPublic }
     return { shown: credential, isPublic: false, isLetIn: isProven(staleMs) || this.#logins.opens(name, credential, digest) }
   }
 
@@ -128,6 +129,7 @@ export class ImageAccess {
 
   /** Resolves a tag for a client with this credential. For a digest it only checks the access, and gives undefined if that is allowed. */
   async resolve(repository: Repository, reference: string, credential: Credential): Promise<Resolved | Refusal | undefined> {
+    await this.#options.own.examine(repository, { kind: 'manifest', reference })
     if (isDigest(reference)) return this.#checkManifest(repository, reference, credential)
     const response = await this.#head(repository, reference, credential)
     const target = targetOf(response)
@@ -162,8 +164,10 @@ export class ImageAccess {
     if (isOpen(repository.host)) return undefined
     const isKnown = book.known.has(name, digest) || book.known.isNamed(name, digest)
     const isRecent = blob !== undefined || clock.now() - book.known.confirmedAt(name, digest) < FRESH_MS
-    if (isKnown && isRecent && this.#rights.may(name, credential)) return undefined
-    const mayInOutage = (): boolean => isKnown && this.#mayInOutage(name, credential, blob ?? digest)
+    const isBelieved = book.known.isNamed(name, digest) || this.#isListingEnough(repository, digest)
+    if (isKnown && isBelieved && isRecent && this.#rights.may(name, credential)) return undefined
+    const mayInOutage = (): boolean =>
+      isKnown && (isBelieved || book.known.confirmedAt(name, digest) > -Infinity) && this.#mayInOutage(name, credential, blob ?? digest)
     if (mayInOutage() && clock.now() - (this.#failedAt.get(name) ?? -Infinity) < SPARE_MS) return undefined
     const response = await this.#head(repository, digest, credential)
     if (response.status === 200) return undefined
@@ -175,13 +179,27 @@ export class ImageAccess {
   async blob(repository: Repository, digest: string, credential: Credential): Promise<{ readonly size: number | undefined } | Refusal> {
     const listed = this.#options.book.known.blobIn(this.#scopeOf(repository), digest)
     if (this.#options.isOpen(repository.host)) return { size: listed?.size }
-    if (listed !== undefined) return (await this.#checkManifest(repository, listed.manifest, credential, digest)) ?? { size: listed.size }
+    await this.#options.own.examine(repository, { kind: 'blob', reference: digest })
+    const byListing = async ({ manifest, size }: NonNullable<typeof listed>) =>
+      (await this.#checkManifest(repository, manifest, credential, digest)) ?? { size }
+    if (listed !== undefined && this.#isListingEnough(repository, listed.manifest)) return byListing(listed)
     const key = credentialKey(`${this.#scopeOf(repository)} ${digest}`, credential)
     if (this.#provenBlobs.has(key) && this.#rights.may(this.#scopeOf(repository), credential)) return { size: this.#provenBlobs.get(key) }
     const response = await this.registryOnBlob(repository, digest, credential)
+    // A registry accepts a manifest only if it has its blobs, except for foreign layers.
+    if (isOutage(response) && listed !== undefined && listed.urls === undefined) return byListing(listed)
     if (response.status !== 200) return { refusal: response }
     remember(this.#provenBlobs, key, response.size, MAX_PROVEN_BLOBS)
     return { size: response.size }
+  }
+
+  /**
+   * Whether this node's own records may say that a manifest and its blobs belong to a repository. A guest needs the registry's word where
+   * no key guards them: the manifest may be that of a sent image, or one that the guest has pushed with the digests of others.
+   */
+  #isListingEnough(repository: Repository, manifest: string): boolean {
+    const { isSecured, book } = this.#options
+    return !this.routeOf(repository).isForGuest || (isSecured && book.known.isOpen(manifest))
   }
 
   /** Asks the registry itself whether it gives a blob for this credential. */
@@ -206,6 +224,7 @@ export class ImageAccess {
 
   /** Gets a manifest for a client whose access was checked: from this node, from its coordinator, or from the registry. */
   async fetch(repository: Repository, digest: string, credential: Credential, size: number = 0): Promise<KnownManifest | Refusal> {
+    await this.#options.own.examine(repository, { kind: 'manifest', reference: digest })
     const { shown, isPublic, isLetIn } = this.rightOf(repository, credential, digest)
     const here = isLetIn || this.#isForAll(digest) ? this.known(repository, digest) : undefined
     if (here !== undefined) return here
@@ -217,7 +236,7 @@ export class ImageAccess {
     const key = `${MANIFEST}${digest} ${this.routeOf(repository).id}`.trimEnd()
     let response = isAskedForAll ? await this.shared.ask(key, () => ask(shown), isShared) : await ask(shown)
     // A refusal of other nodes says nothing about this credential.
-    const isAskedAgain = response.status !== 200 && credential !== undefined && isPublic
+    const isAskedAgain = response.status !== 200 && credential !== undefined && (isPublic || shown === undefined)
     if (isAskedAgain) response = await ask(credential)
     if (!this.#keep(digest, response, isPublic && (!isAskedAgain || shown === credential))) return { refusal: response }
     return this.#given(repository, digest)!
@@ -276,7 +295,7 @@ export class ImageAccess {
   }
 
   async #head(repository: Repository, reference: string, credential: Credential): Promise<RegistryResponse> {
-    const { queries, book, clock } = this.#options
+    const { queries, book, clock, own } = this.#options
     const name = this.#scopeOf(repository)
     if (credential !== undefined && this.#rights.may(name, undefined)) {
       const response = await this.#head(repository, reference, undefined)
@@ -294,8 +313,9 @@ export class ImageAccess {
     await this.#judge(repository, credential, response)
     const target = targetOf(response)
     if (target !== undefined) {
-      this.#keep(target.digest, response, credential === undefined)
-      const who = credential === undefined ? { isPublic: true as const } : {}
+      const isPublic = credential === undefined && !own.isPrivate(repository)
+      this.#keep(target.digest, response, isPublic)
+      const who = isPublic ? { isPublic } : {}
       book.note({ t: 'reference', repository: name, reference, at: clock.now(), ...target, ...who })
     }
     return response
@@ -303,7 +323,8 @@ export class ImageAccess {
 
   /** A node that knows of an outage does not queue behind one that has yet to find out. */
   #askForAll(repository: Repository, key: string, ask: () => Promise<RegistryResponse>): Promise<RegistryResponse> {
-    return this.#options.queries.isDown(repository) ? ask() : this.shared.ask(key, ask)
+    const { queries, own } = this.#options
+    return queries.isDown(repository) || own.isPrivate(repository) ? ask() : this.shared.ask(key, ask)
   }
 
   #mayInOutage(repository: string, credential: Credential, digest: string): boolean {
@@ -328,7 +349,10 @@ export class ImageAccess {
     const { book, clock, staleMs } = this.#options
     const name = this.#scopeOf(repository)
     const findOwn = () => {
-      const own = [this.#lastHere(name, reference), book.known.pinnedTarget(name, reference)].find(
+      // A pin does not say by which route its image came.
+      const pinned = book.known.pinnedTarget(name, reference)
+      const isOfRoute = pinned !== undefined && (!this.routeOf(repository).isForGuest || book.known.isNamed(name, pinned.digest))
+      const own = [this.#lastHere(name, reference), isOfRoute ? pinned : undefined].find(
         (one) => one !== undefined && (clock.now() - one.at <= staleMs || book.known.pinOf(name, one.digest) !== undefined),
       )
       return own !== undefined && this.#mayInOutage(name, credential, own.digest) ? own : undefined

@@ -10,8 +10,8 @@ test('a node that stops does not share the failure of its query', async () => {
   const calls = { selfName: 'n1', self, seeds: () => [self], onChange: () => () => undefined } as unknown as Calls
   const remembered: number[] = []
   const queries = new SharedQueries(
-    { calls, clock: new ManualClock() },
-    { recall: () => undefined, remember: (_key, response) => (remembered.push(response.status), response) },
+    { calls, clock: new ManualClock(), isSecured: false },
+    { recall: () => undefined, remember: (_key, response) => (remembered.push(response.status), response), askerOf: async () => undefined },
   )
   await queries.ask('tag', () => Promise.resolve({ status: 503 }))
   const [closed, close] = gate()

@@ -3,12 +3,20 @@
  * Manifests stay cached at their read coordinator.
  *
  * Only answers to requests without a credential are shared. Manifests from other nodes are verified by their digest. No query contains a
- * credential. Members of a cluster trust each other about the target of a tag.
+ * credential.
+ *
+ * Nothing verifies any other answer, and a false one chooses the image behind a tag or the server that gets a client's password. So in a
+ * secured cluster only seeds coordinate, and they believe only each other. A seed asks the registry in a member's place. If it cannot,
+ * each member asks for itself.
  */
 import { z } from 'zod'
+import { remember } from '../../../base/remember.ts'
+import { within } from '../../../base/waiting.ts'
+import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Coordinators } from '../../../deliveries/contents/read-once/coordinators.ts'
 import { lastAnswersOf, queryCandidates } from '../../../deliveries/contents/read-once/last-answers.ts'
+import { isPassing } from '../registry/registry-queries.ts'
 import { registryResponse, type RegistryResponse } from '../registry/registry-response.ts'
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
@@ -21,14 +29,28 @@ export interface QueryCache {
   recall(key: string): RegistryResponse | undefined
   /** Stores an answer, and returns it together with anything that the cache can add. */
   remember(key: string, response: RegistryResponse): RegistryResponse
+  /** The request by which this node can answer a member's question. */
+  askerOf(key: string): Promise<(() => Promise<RegistryResponse>) | undefined>
 }
 
-/** A call to a coordinator may take long, because the holder of the lease may be slow or gone. */
-const CALL_OPTIONS = { timeoutMs: 25_000 }
+/** The beginning of a question for the bytes of a manifest. */
+export const MANIFEST = 'manifest '
+
+/** A call to a coordinator may take long, because the holder of the lease may be slow or gone, ms. */
+const CALL_TIMEOUT_MS = 25_000
 /** Coordinators that may fail to answer before a node asks the registry itself. */
 const MAX_SILENT = 2
 /** The reason in the answer that a coordinator gives when a lease expires. */
 const LEASE_EXPIRED = 'it has not answered another node for 10 s'
+/** Makes the nodes that wait for a lease ask the registry themselves. */
+const NO_ANSWER: RegistryResponse = { status: 0, reason: LEASE_EXPIRED }
+/** A member waits this long for a seed's request to the registry, ms. */
+const ON_BEHALF_MS = 3000
+/** After a seed's request has failed, members ask for that repository themselves for this long, ms. */
+const DECLINE_MS = 30_000
+const MAX_DECLINED = 1024
+/** The statuses that a member would get too. Any other may concern only the seed's address. */
+const COMMON_STATUSES = [200, 401, 404]
 
 const askParams = z.object({ key: z.string().min(1).max(1024) })
 const askResult: z.ZodType<Turn<RegistryResponse>> = z.union([z.object({ answer: registryResponse }), z.object({ errand: z.int() })])
@@ -47,15 +69,19 @@ export class SharedQueries {
   readonly #cache: QueryCache
   readonly #coordinators: Coordinators
   readonly #coordinator: QueryCoordinator<RegistryResponse>
+  readonly #isSecured: boolean
+  /** When this seed last failed to answer for a member, by repository. */
+  readonly #declinedAt: Map<string, number> = new Map()
   #isClosed = false
 
-  constructor({ calls, clock }: Pick<Node, 'calls' | 'clock'>, cache: QueryCache) {
+  constructor({ calls, clock, isSecured }: Pick<Node, 'calls' | 'clock' | 'isSecured'>, cache: QueryCache) {
+    this.#isSecured = isSecured
     this.#calls = calls
     this.#clock = clock
     this.#cache = cache
-    this.#coordinators = new Coordinators(calls, () => queryCandidates(calls), MAX_SILENT)
+    this.#coordinators = new Coordinators(calls, () => (isSecured ? calls.seeds() : queryCandidates(calls)), MAX_SILENT)
     const fallback = (key: string): RegistryResponse | undefined => {
-      const response = cache.remember(key, { status: 0, reason: LEASE_EXPIRED })
+      const response = cache.remember(key, NO_ANSWER)
       return response.last === undefined ? undefined : response
     }
     this.#coordinator = new QueryCoordinator({ calls, clock, lasting: (key) => cache.recall(key), fallback })
@@ -72,7 +98,8 @@ export class SharedQueries {
   ): Promise<RegistryResponse> {
     const calls = this.#calls
     const turn = await this.#coordinators.ask(key, IMAGES_ASK, async ({ name }) => {
-      const taken = name === calls.selfName ? this.asked(key, name) : calls.call({ name }, IMAGES_ASK, { key }, CALL_OPTIONS)
+      const taken =
+        name === calls.selfName ? this.#coordinator.take(key, name) : calls.call({ name }, IMAGES_ASK, { key }, this.#callOptions)
       return { name, ...(await taken) }
     })
     if (turn === undefined) return askRegistry()
@@ -104,18 +131,58 @@ export class SharedQueries {
   }
 
   /** Answers `images.ask`. Errors: overloaded. */
-  async asked(key: string, from: string): Promise<Turn<RegistryResponse>> {
-    return this.#coordinator.take(key, from)
+  async asked(key: string, from: Omit<Caller, 'address'>): Promise<Turn<RegistryResponse>> {
+    if (this.#isBelieved(from) || key.startsWith(MANIFEST)) return this.#coordinator.take(key, from.name)
+    const repository = key.split(' ')[1] ?? ''
+    const mayAsk = this.#calls.self.isSeed && this.#clock.now() - (this.#declinedAt.get(repository) ?? -Infinity) > DECLINE_MS
+    if (!mayAsk) return { errand: 0 }
+    // The member learns of any failure by its own request.
+    const asking = this.#askOnBehalf(key).catch(() => undefined)
+    const answer = await within(this.#clock, ON_BEHALF_MS, asking)
+    if (answer !== undefined && COMMON_STATUSES.includes(answer.status)) return { answer }
+    remember(this.#declinedAt, repository, this.#clock.now(), MAX_DECLINED)
+    return { errand: 0 }
+  }
+
+  async #askOnBehalf(key: string): Promise<RegistryResponse | undefined> {
+    const ask = await this.#cache.askerOf(key)
+    if (ask === undefined) return undefined
+    const turn = await this.#coordinator.take(key, this.#calls.selfName)
+    if ('answer' in turn) return turn.answer
+    const answer = await ask().catch(() => NO_ANSWER)
+    return this.#end({ key, errand: turn.errand, answer: COMMON_STATUSES.includes(answer.status) ? answer : NO_ANSWER }) ?? undefined
+  }
+
+  /** Gossip says who is a seed, and a member can forge gossip. */
+  get #callOptions(): { readonly timeoutMs: number; readonly needsSeedRole: boolean } {
+    return { timeoutMs: CALL_TIMEOUT_MS, needsSeedRole: this.#isSecured }
+  }
+
+  #isBelieved({ hasSeedRole }: Pick<Caller, 'hasSeedRole'>): boolean {
+    return !this.#isSecured || hasSeedRole === true
   }
 
   async #tell(name: string, params: TellParams): Promise<RegistryResponse | null> {
-    if (name === this.#calls.selfName) return this.told(params)
+    if (name === this.#calls.selfName) return this.#end(params)
     // If the call fails, the lease expires.
-    return this.#calls.call({ name }, IMAGES_TELL, params, CALL_OPTIONS).catch(() => null)
+    return this.#calls.call({ name }, IMAGES_TELL, params, this.#callOptions).catch(() => null)
   }
 
   /** Answers `images.tell`. */
-  told({ key, errand, answer }: TellParams): RegistryResponse | null {
+  told(params: TellParams, from: Pick<Caller, 'hasSeedRole'>): RegistryResponse | null {
+    if (this.#isBelieved(from)) return this.#end(params)
+    const { key, errand, answer } = params
+    if (!key.startsWith(MANIFEST)) {
+      const last = answer && isPassing(answer) ? this.#cache.remember(key, NO_ANSWER).last : undefined
+      return last === undefined ? null : { ...answer!, last }
+    }
+    // The cache takes a manifest only if it has the digest.
+    if (answer !== undefined) this.#cache.remember(key, answer)
+    this.#coordinator.tell(key, errand, answer && (this.#cache.recall(key) ?? NO_ANSWER))
+    return null
+  }
+
+  #end({ key, errand, answer }: TellParams): RegistryResponse | null {
     const full = answer && this.#cache.remember(key, answer)
     this.#coordinator.tell(key, errand, full)
     return full ?? null

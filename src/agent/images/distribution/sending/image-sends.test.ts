@@ -11,6 +11,7 @@ import type { SentDelivery } from '../../../deliveries/orders/sending/sent-deliv
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import { SampleArchive, sampleImage } from '../../archives/testing/sample-archives.ts'
 import type { ImageAction } from '../image-info.ts'
+import { MirrorCallers } from '../mirror/mirror-callers.ts'
 import { ownPlatform } from '../preheat/platforms.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 
@@ -76,6 +77,22 @@ async function sendSlowly(
   await unpacking
   return () => (release(), delivery)
 }
+
+test("a guest gets no part of a sent image, and gets the registry's image of that name", async (t) => {
+  const bed = await ImageBed.open(t)
+  bed.registry.push('library/app', '1', [Buffer.from('app of registry')])
+  const n1 = await start(bed, 'n1')
+  assert.equal(await outcomeAt(bed, 'n1', await send(n1, 'sent', [named(bed, 'app:1')])), 'done')
+  assert.equal(await served(n1, 'app', '1'), 'sent')
+  const { digest, blobs } = await (await n1.service.images()).views.show(named(bed, 'app:1'))
+  t.mock.method(MirrorCallers.prototype, 'isGuest', async () => true)
+  assert.equal(await served(n1, 'app', '1'), 'registry')
+  const statuses = (): Promise<number[]> =>
+    Promise.all([`manifests/${digest}`, `blobs/${blobs[1]!.digest}`].map(async (path) => (await n1.ask(`/v2/library/app/${path}`)).status))
+  assert.deepEqual(await statuses(), [404, 404])
+  await bed.registry.close()
+  assert.deepEqual(await statuses(), [502, 502])
+})
 
 test('when an earlier send takes longer to unpack than a later one, the later image keeps the name', async (t) => {
   const bed = await ImageBed.open(t)

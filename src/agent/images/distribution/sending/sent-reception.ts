@@ -10,7 +10,6 @@ import type { ArrivingBlob, BlobSupply } from '../../../deliveries/contents/blob
 import type { FetchedImages, LoadOutcome, ReceivedImages } from '../../../deliveries/orders/image-kind.ts'
 import type { SentImage } from '../../../deliveries/orders/rolling/steps.ts'
 import type { SentPin, StoredImages } from '../keeping/stored-images.ts'
-import type { ImageBook } from '../metadata/image-book.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import { isArtifact, MAX_CONFIG_BYTES, platformText, type Descriptor } from '../oci-manifest.ts'
 import { BlobGathering, type GatheringParts } from '../preheat/blob-gathering.ts'
@@ -20,7 +19,6 @@ import { parseImage } from '../reference.ts'
 import { manifestsBelow, readDescription, type ImageDescription } from './image-description.ts'
 
 export interface SentReceptionParts extends GatheringParts, Pick<Node, 'clock'> {
-  readonly book: ImageBook
   readonly supply: BlobSupply
   readonly stored: StoredImages
 }
@@ -57,13 +55,13 @@ export class SentReception {
 
   async #fetch(): Promise<FetchedImages> {
     const { book, clock } = this.#parts
-    const { count, signal } = this.#order
+    const { count, signal, holder } = this.#order
     const images = await Promise.all(this.#order.images.map((image) => this.#own(image)))
     // The manifests are recorded first, because the book needs a layer's manifest to find its older builds.
     for (const { repository, taken } of images)
       for (const one of taken) for (const record of book.known.recordsOf(one, repository)) book.note(record)
     const blobs = this.#blobsOf(images.flatMap(({ taken }) => taken))
-    const gathering = new BlobGathering(this.#parts, count, signal)
+    const gathering = new BlobGathering(this.#parts, count, signal, holder)
     gathering.expect(blobs)
     const brought = new AbortController()
     const measure = async (): Promise<void> => {
@@ -105,9 +103,9 @@ export class SentReception {
   }
 
   #open({ digest, size }: Pick<Descriptor, 'digest' | 'size'>): Promise<ArrivingBlob> {
-    const { priority, signal } = this.#order
+    const { priority, signal, holder } = this.#order
     return this.#parts.supply.open(
-      { digest, size, preload: { priority }, key: async () => this.#description.keys.get(digest) ?? '' },
+      { digest, size, preload: { priority, owner: holder }, key: async () => this.#description.keys.get(digest) ?? '' },
       signal,
     )
   }

@@ -14,7 +14,7 @@ import type { ProxySettings } from '../../../transfer/sources/proxies/proxy.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
 import { DOCKER_HUB, formatImage, registryHost, type Repository } from '../reference.ts'
 import type { Login } from '../registry/credential.ts'
-import type { Route, Upstream } from './registry-route.ts'
+import { hasCredentials, withoutCredentials, type Route, type Upstream } from './registry-route.ts'
 import type { WatchedFiles } from './watched-files.ts'
 
 /** Settings, with the path of their file. */
@@ -27,6 +27,8 @@ export interface RouteContext {
   readonly files: WatchedFiles
   /** The option mirror-insecure. */
   readonly insecure: readonly string[]
+  /** The registries of the options mirror-registry and mirror-open. */
+  readonly named: readonly string[]
   readonly nodeName: string
   /** Whether the agent is reached at a loopback address. All members are on this machine then. */
   readonly isOneMachine: boolean
@@ -44,6 +46,19 @@ interface Layer {
   readonly entry: HostSettings
   readonly file: string
 }
+
+/** Public registries that anybody may name. They serve a repository only the blobs that were pushed to it. */
+const WELL_KNOWN = [
+  DOCKER_HUB,
+  'gcr.io',
+  'ghcr.io',
+  'mcr.microsoft.com',
+  'nvcr.io',
+  'public.ecr.aws',
+  'quay.io',
+  'registry.gitlab.com',
+  'registry.k8s.io',
+]
 
 /** The entry with the longest key that matches. */
 export function matchOf(source: SettingsSource | undefined, { host, name }: Repository): Match | undefined {
@@ -63,19 +78,51 @@ export function buildRoute(context: RouteContext, repository: Repository, engine
   if (blocking !== undefined) throw fail('registry-blocked', { name: formatImage(repository), path: blocking.file })
   const listing = [ofEngine, ofOperator].find((match) => match?.entry.upstreams !== undefined)
   const proxies = proxiesOf(context.operator) ?? proxiesOf(engine)
+  const isRegistryNamed =
+    WELL_KNOWN.includes(repository.host) ||
+    isNamed(repository.host, [...context.named, ...context.insecure]) ||
+    [ofOperator, ofEngine].some((match) => match !== undefined && match.key !== '*')
   const upstreams = (listing?.entry.upstreams ?? [{}]).map((entry) => {
     const there = placeOf(repository, entry, listing?.key ?? '')
     const own = listing && { entry, file: listing.file }
     const [operator, others] = [matchOf(context.operator, there), matchOf(engine, there)]
     const layers = listing === ofOperator ? [own, operator, others] : [operator, own, others]
-    return upstreamOf(context, { repository, there, entry, proxies, layers: layers.filter((layer) => layer !== undefined) })
+    const parts = { repository, there, entry, proxies, layers: layers.filter((layer) => layer !== undefined) }
+    return { ...upstreamOf(context, parts), isNamed: isRegistryNamed || entry.url !== undefined }
   })
   const isLocal = upstreams.some(({ repository: { host } }) => isLocalName(host) || (isLocalHost(host) && !context.isOneMachine))
-  const bare = upstreamOf(context, { repository, there: repository, entry: {}, layers: [] })
+  const bare = { ...upstreamOf(context, { repository, there: repository, entry: {}, layers: [] }), isNamed: false }
   const isViaSeeds = !isLocal && (ofOperator?.entry.via ?? ofEngine?.entry.via) === 'seeds'
-  const identity = identityOf(upstreams) + (isLocal ? `at ${context.nodeName}` : isViaSeeds ? 'via seeds' : '')
-  const id = identity === identityOf([bare]) ? '' : shortHash(identity)
-  return { id, placesId: shortHash(JSON.stringify(upstreams.map(placeIdentityOf))), upstreams, isViaSeeds }
+  const idOf = (asked: readonly Upstream[], via: string): string => {
+    const identity = identityOf(asked) + (isLocal ? `at ${context.nodeName}` : isViaSeeds ? via : '')
+    return identity === identityOf([bare]) ? '' : shortHash(identity)
+  }
+  const route: Route = {
+    // Only the seeds need credentials for such a route, so these are no part of its id.
+    id: idOf(isViaSeeds ? upstreams.map(withoutCredentials) : upstreams, 'via seeds'),
+    placesId: shortHash(JSON.stringify(upstreams.map(placeIdentityOf))),
+    upstreams,
+    isViaSeeds,
+    isNamed: isRegistryNamed,
+    isShared: ofOperator?.entry.shared === true,
+    isForGuest: false,
+    forGuest() {
+      const asked = guestUpstreams(upstreams)
+      return { ...route, id: idOf(asked, 'via seeds, for guests'), upstreams: asked, isForGuest: true }
+    },
+  }
+  return route
+}
+
+/**
+ * The list ends at the first upstream that gets a credential. That upstream may tell a guest that a private image is missing, and a later
+ * one may have a stranger's image of the same name.
+ */
+function guestUpstreams(upstreams: readonly Upstream[]): Upstream[] {
+  const last = upstreams.find(hasCredentials)
+  if (last === undefined) return [...upstreams]
+  const end = upstreams.findLastIndex(({ repository }) => formatImage(repository) === formatImage(last.repository))
+  return upstreams.slice(0, end + 1).map(withoutCredentials)
 }
 
 /** Whether a registry is in a list of hosts. An entry without a port matches all ports. */
@@ -137,7 +184,10 @@ interface UpstreamParts {
   readonly proxies?: ProxySettings | undefined
 }
 
-function upstreamOf({ files, insecure }: RouteContext, { repository, there, entry, layers, proxies }: UpstreamParts): Upstream {
+function upstreamOf(
+  { files, insecure }: RouteContext,
+  { repository, there, entry, layers, proxies }: UpstreamParts,
+): Omit<Upstream, 'isNamed'> {
   const { tls, login } = readHost(files, layers)
   const isPlain =
     layers.find((layer) => layer.entry.http !== undefined)?.entry.http ??

@@ -11,6 +11,8 @@ export interface Endpoint {
   /** The names are in lower case. */
   readonly headers: Readonly<Record<string, string>>
   readonly tls?: SourceTls | undefined
+  /** A member has chosen the host, so it and its redirects may lead only to public addresses and to the hosts of this list. */
+  readonly memberSources?: string | undefined
 }
 
 export interface Upstream {
@@ -22,6 +24,8 @@ export interface Upstream {
   readonly takesCredentials: boolean
   /** The agent's own login, which takes the place of anonymous access. */
   readonly login?: Login | undefined
+  /** Whether the operator has chosen its host. Otherwise the client has, by the name of its image. */
+  readonly isNamed: boolean
 }
 
 export interface Route {
@@ -31,4 +35,23 @@ export interface Route {
   readonly placesId: string
   readonly upstreams: readonly Upstream[]
   readonly isViaSeeds: boolean
+  /** Whether the registry is a well-known one, or is named in an option or in a key of the settings other than `*`. */
+  readonly isNamed: boolean
+  /** Whether every member may have the images that the agent's own credentials open. */
+  readonly isShared: boolean
+  /** Set on the result of `forGuest`. */
+  readonly isForGuest: boolean
+  /** This route for a client that may not use the agent's own credentials. It has another id if that can change an answer. */
+  forGuest(): Route
+}
+
+/** Whether the agent shows an upstream a credential of its own. Any header may be one. */
+export function hasCredentials({ login, endpoint }: Upstream): boolean {
+  return login !== undefined || endpoint.tls?.client !== undefined || Object.keys(endpoint.headers).length > 0
+}
+
+export function withoutCredentials(upstream: Upstream): Upstream {
+  if (!hasCredentials(upstream)) return upstream
+  const { tls } = upstream.endpoint
+  return { ...upstream, login: undefined, endpoint: { ...upstream.endpoint, headers: {}, tls: tls && { ...tls, client: undefined } } }
 }

@@ -26,7 +26,7 @@ function machine(t: TestContext) {
   const routes = (registries: object = {}, more: Partial<RoutesOptions> = {}): Routes => {
     const settings = readOperatorSettings(write('registries.yaml', { registries }), clock)
     const directory = join(root, 'etc/polycast/engines')
-    return new Routes({ operator: () => settings, directory, clock, insecure: [], nodeName: 'n1', isOneMachine: false, ...more })
+    return new Routes({ operator: () => settings, directory, clock, insecure: [], named: [], nodeName: 'n1', isOneMachine: false, ...more })
   }
   const engine = (name: string, content: string | object): string => write(`etc/polycast/engines/${name}.json`, content)
   return { root, clock, write, routes, engine }

@@ -31,7 +31,7 @@ const ENGINES: Readonly<Record<Naming, readonly SettingsEngine[]>> = {
   none: ['docker'],
 }
 
-/** All methods but `withPlaces` have the errors registry-blocked and registry-settings-unusable. */
+/** All methods but `all` have the errors registry-blocked and registry-settings-unusable. */
 export class Routes {
   readonly #options: RoutesOptions
   readonly #files: WatchedFiles
@@ -63,18 +63,19 @@ export class Routes {
     return this.#build(repository, matching.toSorted((a, b) => rankOf(a, repository) - rankOf(b, repository))[0])
   }
 
-  /** This node's route that leads to the same places as another node's. */
-  withPlaces(repository: Repository, placesId: string): Route | undefined {
-    for (const engine of [undefined, ...SETTINGS_ENGINES]) {
+  /** This node's routes to a repository, among which it looks for another node's. Those that name the registry come first. */
+  all(repository: Repository): Route[] {
+    const routes = [undefined, ...SETTINGS_ENGINES].flatMap((engine) => {
       try {
-        const route = this.#build(repository, engine && this.#sourceOf(engine))
-        if (route.placesId === placesId) return route
+        const source = engine && this.#sourceOf(engine)
+        return engine !== undefined && source === undefined ? [] : [this.#build(repository, source)]
       } catch (error) {
-        // Settings that block the registry, or cannot be used, match no route and are skipped.
-        if (!isPolycastError(error)) throw error
+        // Settings that block the registry, or cannot be used, give no route and are skipped.
+        if (isPolycastError(error)) return []
+        throw error
       }
-    }
-    return undefined
+    })
+    return routes.toSorted((a, b) => Number(b.isNamed) - Number(a.isNamed))
   }
 
   /** The name under which a repository's tags and rights are remembered and shared. Other upstreams give another name. */

@@ -26,6 +26,7 @@ const registry = z.strictObject({
   upstreams: z.array(upstream).min(1).max(16).optional(),
   blocked: z.boolean().optional(),
   via: z.enum(['any', 'seeds']).optional(),
+  shared: z.boolean().optional(),
   inputs,
 })
 const proxy = z.strictObject({ http: z.string(), https: z.string(), exceptions: z.string() }).partial().optional()

@@ -156,18 +156,20 @@ export class ImageBed {
     return bed
   }
 
-  /** Nodes that are started from now on are seeds of a secured cluster. */
+  /** Nodes that are started from now on belong to a secured cluster. They are seeds, unless their names begin with `member`. */
   secure(): void {
     this.#trust = new TrustFixture(this.clock.now())
   }
 
   /** Starts or restarts a node. `flags` are options of the agent. Requests that name no registry go to the mock. */
   async start(name: string, flags: Flags = {}): Promise<ImageNode> {
-    const node = await this.cluster.start(name, name.startsWith('seed') || this.#trust !== undefined ? { role: 'seed' } : {})
-    if (this.#trust !== undefined) this.cluster.seedRoles.add(name)
+    const isSeed = name.startsWith('seed') || (this.#trust !== undefined && !name.startsWith('member'))
+    const node = await this.cluster.start(name, isSeed ? { role: 'seed' } : {})
+    if (this.#trust !== undefined && isSeed) this.cluster.seedRoles.add(name)
     const keep = (fields: object, message: string): void => void this.logged.push(`${name}: ${message} ${JSON.stringify(fields)}`)
     const guard =
-      this.#trust && new OrderGuard(this.#trust.material(name, 'seed'), { now: () => this.clock.now(), takesFromMembers: () => false })
+      this.#trust &&
+      new OrderGuard(this.#trust.material(name, isSeed ? 'seed' : 'node'), { now: () => this.clock.now(), takesFromMembers: () => false })
     const now = (): number => this.clock.now()
     const clock: Clock = { now, schedule: (delayMs, callback) => this.clock.schedule(delayMs, () => void (node.isAlive && callback())) }
     const machine = { log: { debug: keep, info: keep, warn: keep, error: keep }, clock, uptime: { boot: 'the same', now } }

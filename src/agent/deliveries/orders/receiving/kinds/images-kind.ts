@@ -2,6 +2,7 @@
 import type { SentImage } from '../../rolling/steps.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { OrderKind } from '../order-kind.ts'
+import { limitedHolderOf } from '../readable-versions.ts'
 import { runHook } from './plain-kind.ts'
 
 export function imagesKind(content: OrderContent, images: readonly SentImage[]): OrderKind {
@@ -18,6 +19,7 @@ export function imagesKind(content: OrderContent, images: readonly SentImage[]):
         allow: record.placing?.allow,
         given: { id: record.id, from: record.origin.name, rank: record.rank ?? 0 },
         priority: record.priority,
+        holder: limitedHolderOf(record),
         signal,
         count: (counts) => content.report({ ...content.progress, ...counts, savedBytes: 0, multicastBytes: 0 }),
       })
