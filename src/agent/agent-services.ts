@@ -142,6 +142,7 @@ async function startMirror(
     address: config.mirror,
     config: { ...config, preheatKeyFile },
     guard: access?.orders,
+    memberSources: () => memberSources(context.config),
     dataPlane,
     supply: contents.blobs,
     publisher: contents.publisher,

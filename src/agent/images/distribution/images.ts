@@ -10,7 +10,7 @@ import { trustedAuthorities } from '../../transfer/sources/authorities.ts'
 import { registryHeadTimeoutMs } from '../../transfer/sources/http-source.ts'
 import { SharedConnections } from '../../transfer/sources/shared-connections.ts'
 import { awakeClock } from '../../base/time/clock.ts'
-import { memberSources, sourceSettings } from '../../operations/config/worker-settings.ts'
+import { sourceSettings } from '../../operations/config/worker-settings.ts'
 import { BlobOrders } from './resolving/blob-orders.ts'
 import { ImageAccess } from './resolving/image-access.ts'
 import { OwnCredentials } from './resolving/own-credentials.ts'
@@ -52,6 +52,8 @@ export interface ImagesOptions extends Pick<Node, 'dataPlane' | 'calls' | 'clock
   readonly config: AgentConfig
   /** The settings of the option registries-file, as they were last loaded. */
   readonly operator: () => SettingsSource | undefined
+  /** The internal hosts that a seed reads for any member. */
+  readonly memberSources: () => string
   /** Brings blobs to this node. */
   readonly supply: BlobSupply
   readonly publisher: PackingParts['publisher']
@@ -116,7 +118,7 @@ export class Images {
     const given = { ...options, supply, source, book, registry, routes, relay, defaultHost, isSecured }
     const isOpen = (host: string): boolean => isNamed(host, config.mirrorOpen)
     const queries = new RegistryQueries(registry)
-    const own = new OwnCredentials({ ...given, queries, isOpen, memberSources: () => memberSources(config) })
+    const own = new OwnCredentials({ ...given, queries, isOpen })
     const access = new ImageAccess({ ...given, queries, own, staleMs: config.staleTagsMs, isOpen })
     this.shared = access.shared
     const parts = {

@@ -116,6 +116,16 @@ test("an image that only the agent's login opens is private in the cluster, and 
   assert.deepEqual([pull.info().state, member.supply.blobs.get(digestOf(LAYER))], ['done', LAYER])
 })
 
+test('a member with the same login serves a preloaded private image in an outage', async (t) => {
+  const { bed, registry, start } = await open(t, true)
+  const [seed, member] = [await start('seed1', {}, { login: 'login' }), await start('member1', {}, { login: 'login' })]
+  member.supply.others = [seed.supply]
+  const pull = await (await seed.service.images()).pulls.order({ image: 'private/app:1', selector: 'name=member1' })
+  await passUntil(bed.clock, () => pull.info().endedAt !== undefined && member.figures.registry.includes('200'))
+  registry.outage = (_request, response) => refuse(response, 503, 'UNAVAILABLE')
+  for (const path of [TAG, BLOB]) assert.equal((await member.ask(path)).status, 200, path)
+})
+
 for (const shared of [false, true]) {
   test(`a seed's login opens ${shared ? 'a shared' : 'no private'} image to a member without a way out, and none to its guests`, async (t) => {
     const { start, asGuest } = await open(t, true)

@@ -92,13 +92,15 @@ export class ImageDownload {
 
   /** Downloads the image. Blobs that have arrived are kept even if the download fails. */
   async run(): Promise<void> {
-    const { access, pulls, log } = this.#parts
+    const { access, own, pulls, log } = this.#parts
     const { repository, digest, tag, isPublic, mediaType, size, ageMs } = this.#pull.image
     const image = formatImage({ ...repository, ...(tag === undefined ? {} : { tag }) })
     const unlisten = onAbort(this.#pull.signal, () => this.#abort.abort())
     try {
       access.learnReference(repository, tag ?? digest, { digest, mediaType, size }, { isPublic, ageMs, route: this.#originRoute ?? '' })
       await this.#bring(image)
+      // In an outage the engines get a private image only if the registry has accepted this node's own login. The order is done either way.
+      if (!isPublic && own.isPrivate(repository)) void access.resolve(repository, digest, undefined).catch(() => undefined)
       pulls.gave(repository, tag ?? digest, digest)
       log.info({ image, digest, bytes: this.#gathering.totalBytes }, 'an image is here, as was ordered')
     } finally {

@@ -56,7 +56,7 @@ export interface RepositoryLogins {
   credentialOf(header: string | undefined): Credential
 }
 
-export interface ImageAccessOptions extends Omit<OwnCredentialsParts, 'memberSources'> {
+export interface ImageAccessOptions extends OwnCredentialsParts {
   readonly book: ImageBook
   readonly own: OwnCredentials
   /** How long the last answers of a silent registry stay valid, ms. */

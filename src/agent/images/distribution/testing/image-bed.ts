@@ -84,6 +84,7 @@ export class ImageNode {
       address: config.mirror,
       config,
       guard,
+      memberSources: () => '',
       dataPlane: node,
       supply,
       publisher: deliveries.contents.publisher,
