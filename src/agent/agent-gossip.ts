@@ -1,5 +1,6 @@
 /** Sets up an agent's gossip, and the parts that depend on it alone: the reach of multicast, event handlers and Serf's RPC. */
 import type { AgentAccess } from './security/access/agent-access.ts'
+import { apiTokenFile } from './security/access/api-token.ts'
 import { formatAddress, parseListenAddress } from './base/addresses.ts'
 import { systemClock, awakeClock } from './base/time/clock.ts'
 import type { AgentConfig } from './operations/config/options.ts'
@@ -149,8 +150,8 @@ export function handlerSettings(config: AgentConfig): Parameters<EventHandlers['
   return { handlers, timeoutMs: config.handlerTimeoutMs }
 }
 
-/** Starts Serf's RPC server, or returns undefined if no address is configured for it. `keyFile` is empty for a server without a key. */
-export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, keyFile: string): Promise<SerfRpcServer | undefined> {
+/** Starts Serf's RPC server, or returns undefined if no address is configured for it. */
+export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, isSecured: boolean): Promise<SerfRpcServer | undefined> {
   const { config, onLeave } = context
   const address = parseListenAddress(config.serfRpc)
   if (address === undefined) return undefined
@@ -160,6 +161,9 @@ export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, 
     import('./cluster/serf-rpc/rpc-server.ts'),
   ])
   const log = context.log('serf-rpc')
+  // Serf's RPC is as powerful as the API, so by default the same callers need the same token.
+  const hasOwnKey = config.serfRpcAuthKeyFile !== ''
+  const key = await readAuthKey(hasOwnKey ? config.serfRpcAuthKeyFile : apiTokenFile(config.dataDirectory), 'serf-rpc-auth-key-file')
   const server = await startSerfRpc({
     ...address,
     isInsecure: config.isInsecure,
@@ -168,7 +172,7 @@ export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, 
     logTap: context.logRing,
     isEncrypted: config.encryptKeyFile !== '',
     onLeft: onLeave,
-    ...(keyFile === '' ? {} : { authKey: await readAuthKey(keyFile, 'serf-rpc-auth-key-file') }),
+    ...(hasOwnKey || isSecured ? { authKey: key } : { othersKey: key }),
   })
   log.info({ address: formatAddress(address.host, server.port) }, 'listening for tools of Serf')
   context.onStop('Serf RPC', () => server.close())

@@ -1,7 +1,6 @@
 /** The HTTP servers of an agent: the API, and the addresses for monitoring and for players. */
 import type { AgentAccess } from './security/access/agent-access.ts'
 import { ApiAccess } from './security/access/api-access.ts'
-import { apiTokenFile, dropDamagedToken, makeApiToken } from './security/access/api-token.ts'
 import { BroughtContents } from './security/access/brought-contents.ts'
 import { formatAddress, isLoopback, parseListenAddress } from './base/addresses.ts'
 import { systemClock } from './base/time/clock.ts'
@@ -49,7 +48,7 @@ export class AgentServers {
     return this.#play
   }
 
-  /** Errors: address-in-use, address-unusable, data-dir-unusable. */
+  /** Errors: address-in-use, address-unusable. */
   async start(served: ServedParts): Promise<void> {
     const context = this.#context
     const { httpBind, httpPort, metricsBind, playBind, playTopics: topics, playStreams: streams, playOrigins: origins } = context.config
@@ -61,7 +60,6 @@ export class AgentServers {
       context.onStop(part, () => server.close())
       return server
     }
-    await makeToken(context)
     const guards = {
       access: access?.api ?? new ApiAccess(context.config.dataDirectory, undefined, Date.now),
       ...(access && !isLoopback(httpBind) && { context: access.context }),
@@ -78,12 +76,6 @@ export class AgentServers {
     this.#play = { host: play.host, port }
     log.info({ address: formatAddress(play.host, port) }, 'listening for players and browsers')
   }
-}
-
-async function makeToken({ config: { dataDirectory }, log, temporary }: AgentContext): Promise<void> {
-  if (await dropDamagedToken(dataDirectory))
-    log('agent').warn({ logCode: 'state-damaged', path: apiTokenFile(dataDirectory) }, 'the token was damaged, and is made anew')
-  await makeApiToken(dataDirectory, { isDurable: temporary === undefined })
 }
 
 function apiParts(context: AgentContext, { gossip, services, access, doctor, own }: ServedParts): ApiParts {

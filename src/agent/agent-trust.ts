@@ -16,15 +16,18 @@ import type { Node } from './cluster/node/node.ts'
 import type { AgentContext } from './agent-context.ts'
 import { unusedClusterKeys } from './operations/startup/directory-checks.ts'
 
-/** Errors: data-dir-unusable. */
+/** Every agent with an API has its token, also one without a certificate. Errors: data-dir-unusable. */
+export async function prepareApiToken({ config: { dataDirectory }, log, temporary }: AgentContext): Promise<void> {
+  if (await dropDamagedToken(dataDirectory))
+    log('agent').warn({ logCode: 'state-damaged', path: apiTokenFile(dataDirectory) }, 'the token was damaged, and is made anew')
+  if (temporary?.host === undefined) await makeApiToken(dataDirectory, { isDurable: temporary === undefined })
+}
+
 export async function openAccess(context: AgentContext, material: TrustMaterial): Promise<AgentAccess> {
   const { dataDirectory } = context.config
   if (!(await keepMemoryFromCoreFiles()))
     context.log('agent').warn({ logCode: 'core-files-allowed' }, 'a core file of this agent would hold its keys; ulimit -c 0 prevents one')
   const { host } = context.temporary ?? {}
-  if (await dropDamagedToken(dataDirectory))
-    context.log('agent').warn({ logCode: 'state-damaged', path: apiTokenFile(dataDirectory) }, 'the token was damaged, and is made anew')
-  if (host === undefined) await makeApiToken(dataDirectory, { isDurable: context.temporary === undefined })
   if (context.config.isSeed !== hasSeedRole(material))
     context
       .log('agent')

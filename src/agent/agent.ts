@@ -48,7 +48,7 @@ import { renderMetrics } from './agent-metrics.ts'
 import { AgentServers, type ServedParts } from './agent-servers.ts'
 import { openAgentServices, openReceiverServices } from './agent-services.ts'
 import type { AgentServices, ReceiverServices, ServiceParts } from './agent-services.ts'
-import { AgentTrust, openAccess, orApiToken } from './agent-trust.ts'
+import { AgentTrust, openAccess, prepareApiToken } from './agent-trust.ts'
 import { connectStandingLinks, outboundSettings, watchReach } from './agent-outbound.ts'
 import type { ReachWatch } from './operations/setup/reach-watch.ts'
 import { SiteShare } from './deliveries/contents/site-share.ts'
@@ -221,6 +221,7 @@ class RunningAgent implements Agent {
     onAbort(context.closing, () => this.#stopTimetables?.())
     // The owner is recorded to recognise copied orders and tags, and a temporary agent leaves none.
     if (temporary === undefined) await directory.take()
+    await prepareApiToken(context)
     const access = material && (await openAccess(context, material))
     const applyTags = (): Promise<void> => this.#setLimits(context.config)
     const retirement = await directory.retirement(access !== undefined)
@@ -264,8 +265,7 @@ class RunningAgent implements Agent {
     await services.live?.start()
     this.#trimStore()
     if (material !== undefined) await this.#trust?.start(material)
-    // Serf's RPC is as powerful as the API, so by default it needs the same token.
-    this.#serfRpc = await serveSerfRpc(context, gossip, orApiToken(context, access, config.serfRpcAuthKeyFile))
+    this.#serfRpc = await serveSerfRpc(context, gossip, access !== undefined)
     this.#readiness = { status: 'ready' }
     const join = retirement === undefined && !isOutbound ? [...new Set([...config.join, ...seeds, ...given])] : []
     const isExpectingMembers = hasBefore || join.length > 0 || isOutbound

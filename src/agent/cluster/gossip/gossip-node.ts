@@ -147,6 +147,7 @@ export class GossipNode {
     this.#sockets = new GossipSockets({
       bind: options.bind,
       port: options.port,
+      isForOwnUser: options.isForOwnUser,
       framing: { label: utf8Encode(options.label), isCompressing: options.isCompressing, encryption },
       streamTimeoutMs: GOSSIP_PROFILES[options.profile].streamTimeoutMs,
       maxStreamsIn: MAX_STREAMS_IN,

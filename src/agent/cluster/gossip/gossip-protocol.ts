@@ -28,6 +28,8 @@ export interface GossipWorkerOptions {
   readonly keyFile: string | undefined
   /** Whether the node is in a secured cluster. It then reveals its name only to nodes that have the keys. */
   readonly isSecured: boolean
+  /** The node talks only with programs of its own user and of root. */
+  readonly isForOwnUser?: boolean
   /** `understood`: outgoing gossip is not encrypted yet. `sent`: it is, but plain gossip is still accepted. */
   readonly encryption: 'required' | 'sent' | 'understood'
   /** The file that records the members, for a start without an address to join; undefined for none. */

@@ -114,7 +114,7 @@ export const GOSSIP_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: "address of the RPC listener for Serf's tools",
-    doc: "Where the agent speaks the protocol of Serf's agent, so that the serf command and libraries for Serf work with this node. Port 0 picks a free one, which the log shows. Outside a secured cluster, anybody who reaches the port can give commands, unless serf-rpc-auth-key-file requires a key. So keep it on a loopback address, such as 127.0.0.1:7373. Without it there is no such port.",
+    doc: "Where the agent speaks the protocol of Serf's agent, so that the serf command and libraries for Serf work with this node. Port 0 picks a free one, which the log shows. Clients need a key as callers of the API need a token (serf-rpc-auth-key-file). Keep it on a loopback address, such as 127.0.0.1:7373: another one needs insecure. Without it there is no such port.",
   },
   serfRpcAuthKeyFile: {
     key: 'serf-rpc-auth-key-file',
@@ -123,6 +123,6 @@ export const GOSSIP_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'file with the key that clients of serf-rpc must present',
-    doc: 'A secret that clients of serf-rpc must present, as the serf command does with -rpc-auth or SERF_RPC_AUTH. Surrounding white space is ignored. The file should be readable by the agent and by those who may give commands. Without it, the key in a secured cluster is the text of api-token in the data directory. In another cluster, every process that reaches the port may give commands.',
+    doc: 'A secret that clients of serf-rpc must present, as the serf command does with -rpc-auth or SERF_RPC_AUTH. Surrounding white space is ignored. The file should be readable by the agent and by those who may give commands. Without it, the key is the text of api-token in the data directory. Outside a secured cluster, root and the user of the agent then need none on Linux, and nobody does at an address beyond loopback.',
   },
 } as const

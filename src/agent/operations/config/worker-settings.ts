@@ -31,6 +31,7 @@ export function dataPlaneSettings(
     Math.min(limits.offsite[direction] || share[direction], share[direction] || limits.offsite[direction])
   return {
     trust,
+    isForOwnUser: !config.isInsecure,
     dataDirectory: config.dataDirectory,
     name: config.name,
     bind: config.bind,
@@ -129,6 +130,7 @@ export function gossipSettings(
     isCompressing: config.gossipCompression,
     keyFile: config.encryptKeyFile === '' ? undefined : config.encryptKeyFile,
     isSecured,
+    isForOwnUser: !config.isInsecure && (!isSecured || config.gossipEncryption !== 'required'),
     encryption: config.gossipEncryption,
     snapshotFile: config.snapshot ? file('snapshot') : undefined,
     generationFile: file('generation'),
