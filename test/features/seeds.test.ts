@@ -112,7 +112,12 @@ test('the role of a seed passes from one running machine to the next', async (t)
     assert.match(sent.stdout, /get it too, until its signature ends on \d{4}-/)
     const { stderr } = await succeeded(a.cli('token', 'rm', ci.id))
     assert.match(stderr, new RegExp(`standing orders:\n  ${idOf(sent)}: f --to name=b --dest f .*revoked\\)\nto renew`))
-    const [shown, listed] = await Promise.all([s.cli('deliveries', 'show', idOf(sent)), s.cli('deliveries', 'ls')])
+    const reader = await a.api<NewToken>('POST', '/v1/tokens', { role: 'read', name: 'reader' })
+    const asReader = ['--token-file', await cluster.file('reader', Buffer.from(reader.token))]
+    const [shown, listed] = await Promise.all([
+      s.cli('deliveries', 'show', idOf(sent), ...asReader),
+      s.cli('deliveries', 'ls', ...asReader),
+    ])
     assert.match(shown.stdout, /^members that join later do not get it: the certificate of ci was revoked$/m)
     assert.match(listed.stdout, new RegExp(`^${idOf(sent)} +lapsed `, 'm'))
   })

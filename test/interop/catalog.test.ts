@@ -35,11 +35,12 @@ test('the catalog of a secured cluster', async (t) => {
   await cluster.joined(s1, s2, web)
   const backup = path.join(cluster.directory, 'backup', 'catalog.jsonl')
 
-  await t.test('seeds change names, and all members read them', async () => {
+  await t.test('seeds change names, and the receivers of a content read them', async () => {
     assert.doesNotMatch(await said(s1, ['name', 'set', 'app:latest', 'name:team/app:rc', '--if', 'none']), /only/)
     assert.match(await said(web, ['name', 'rm', 'app:latest'], 1), /only seeds change names/)
-    assert.match(await said(web, ['name', 'ls']), /app:latest .*\nteam\/app:rc /)
+    assert.doesNotMatch(await said(web, ['name', 'ls']), /app:latest/)
     await said(s1, ['send', 'name:app:latest', '--to', 'name=web'])
+    assert.match(await said(web, ['name', 'ls']), /app:latest .*\nteam\/app:rc /)
     assert.deepEqual(await readFile(web.received('app.bin')), bytes)
     const output = path.join(cluster.directory, 'got.bin')
     await said(web, ['get', 'name:app:latest', '-o', output])

@@ -584,7 +584,7 @@ export const ERRORS = {
   'release-not-found': {
     message: 'The history has no release {what}.',
     advice:
-      'polycast releases lists the destinations, and polycast releases DEST their releases. For a release that was sent over ssh, add --ssh HOSTS.',
+      'polycast releases lists the destinations, and polycast releases DEST their releases. In a secured cluster only seeds and tokens without limits see all. For a release that was sent over ssh, add --ssh HOSTS.',
     variants: {
       ssh: {
         advice:
@@ -1233,13 +1233,13 @@ export const ERRORS = {
   'subject-not-found': {
     message: 'There is no {subject}.',
     advice:
-      'See polycast deliveries ls, polycast members and polycast image ls. The transfers of an image are remembered until the agents restart.',
+      'See polycast deliveries ls, polycast members and polycast image ls. In a secured cluster only seeds and tokens without limits see all deliveries. The transfers of an image are remembered until the agents restart.',
     status: 404,
   },
   'delivery-not-found': {
     message: 'There is no delivery {id}.',
     advice:
-      'polycast deliveries ls lists those of the cluster. A get, or a delivery ordered by version 0.1, is known only to the node where it was ordered (--api).',
+      'polycast deliveries ls lists those of the cluster. In a secured cluster only seeds and tokens without limits see all. A get, or a delivery ordered by version 0.1, is known only to the node where it was ordered (--api).',
     status: 404,
   },
   'delivery-moved': {

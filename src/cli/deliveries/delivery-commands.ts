@@ -12,7 +12,7 @@ import { follow } from '../send/send.ts'
 /** `deliveries ls`. */
 export async function listDeliveries(context: Context, options: { readonly here?: boolean }): Promise<void> {
   // An agent of an earlier version does not list transfers.
-  const { deliveries, transfers = [] } = await listOf(context, options.here === true ? 'node' : 'cluster')
+  const { deliveries, transfers = [], notice } = await listOf(context, options.here === true ? 'node' : 'cluster')
   if (context.isJson) return context.printJson({ deliveries, transfers })
   const hasPriorities = deliveries.some(({ priority }) => priority !== undefined)
   const rows = deliveries.map((delivery) => [
@@ -29,6 +29,7 @@ export async function listDeliveries(context: Context, options: { readonly here?
   const titles = ['DELIVERY', 'STATE', '>DONE', '>SIZE', 'ORDERED', 'TO', 'SOURCE', 'FROM', ...(hasPriorities ? ['PRIORITY'] : [])]
   context.print(formatTable(titles, rows))
   if (transfers.length > 0) context.print(`\nBeing transferred now:\n${transferTable(transfers)}`)
+  if (notice !== undefined) context.note(`polycast: ${printable(notice)}\n`)
 }
 
 function transferTable(transfers: readonly TransferInfo[]): string {

@@ -14,6 +14,7 @@ export const SOME_DIFFER = 3
 export async function showReleases(context: Context, dest: string | undefined, { all = false }: { all?: boolean } = {}): Promise<number> {
   const list = await context.api.json('GET /v1/releases', { query: { dest, ...(all && { all }) } })
   context.report(list, () => (dest === undefined && !all ? overview(list.destinations) : list.destinations.map(details).join('\n')))
+  if (list.notice !== undefined && !context.isJson) context.note(`polycast: ${printable(list.notice)}\n`)
   return list.destinations.some(({ members = [] }) => members.some(({ state }) => state !== 'desired')) ? SOME_DIFFER : 0
 }
 

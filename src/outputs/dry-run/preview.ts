@@ -96,12 +96,14 @@ async function checkOwner(job: Job, directory: Directory): Promise<void> {
 async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Plan, request: PreviewRequest): Promise<Preview> {
   const [sorted, left] = [new PreviewLists(job), new PathTally(MAX_LEFT_BYTES)]
   let lackingBytes = 0
+  // The equal parts of a file would confirm a guess at them, so for a limited token only whole files count.
+  const countsParts = request.placing?.isUnprivileged !== true
   for (const step of withInner(job, steps)) {
     const { entry, index, offset, found, action } = step
     if (isTurnDue(index)) await new Promise(setImmediate)
     sorted.add(step, entry.path || (request.name ?? job.name), request.isComparison)
     if (entry.kind !== 'directory' && action !== 'keep')
-      lackingBytes += found?.kind === 'file' ? await source.lacking(offset, entry.bytes) : entry.bytes
+      lackingBytes += countsParts && found?.kind === 'file' ? await source.lacking(offset, entry.bytes) : entry.bytes
   }
   for (const path of request.isComparison === true ? [] : removals.stranded) left.add(path)
   return { ...sorted.lists, removed: removals.files, lackingBytes, ...(left.count > 0 && { left: left.list() }) }

@@ -20,6 +20,7 @@ import type { ErrorReply } from './schemas/schemas.ts'
 import { isFromHere } from '../../base/addresses.ts'
 import { checkCaller } from '../../base/serving/guard.ts'
 import { replacerFor } from './shown-sources.ts'
+import { checkOpenTo } from './limited-view.ts'
 import { OpenRequests } from './open-requests.ts'
 import { admitOrigin, type PlayRules } from './play-listener.ts'
 import { takePlayerToken } from './player-token.ts'
@@ -178,6 +179,7 @@ async function answer(
     const authorization = playerToken === undefined ? request.headers.authorization : `Bearer ${playerToken}`
     const shown = { authorization, isFromHere: isFromHere(request.socket) }
     const admitted = access?.admit(shown, route.role, route.isOpenToLive) ?? OPERATOR
+    checkOpenTo(admitted, route)
     if (route.role !== 'none' && !isOwn) open?.add(response, authorization)
     if (awaitsContinue) response.writeContinue()
     const caller = route.readsPaths === true ? await judgedByUser(admitted, request) : admitted
@@ -204,13 +206,13 @@ async function answer(
 }
 
 /**
- * A program of another user counts as remote if its token is limited, or if the agent runs as root. The agent would otherwise read files
- * for it that it cannot. Its command then uploads its own files.
+ * A program of another user counts as remote if its token has the role deliver, or if the agent runs as root. The agent would otherwise
+ * read files for it that it cannot. Its command then uploads its own files.
  */
 async function judgedByUser(caller: ApiCaller, { socket }: IncomingMessage): Promise<ApiCaller> {
   if (caller.isRemote === true) return caller
-  const isRootsAgent = process.geteuid?.() === 0 && isFromHere(socket) && callerOf(socket) !== 'unknown'
-  return isRootsAgent || isLimited(caller.signer?.identity ?? {}) ? { ...caller, isRemote: !(await hasOwnRights(socket)) } : caller
+  const isJudged = (caller.role === 'deliver' || process.geteuid?.() === 0) && isFromHere(socket) && callerOf(socket) !== 'unknown'
+  return isJudged || isLimited(caller.signer?.identity ?? {}) ? { ...caller, isRemote: !(await hasOwnRights(socket)) } : caller
 }
 
 /** Ends a request whose body has not come in time. The returned function lifts the limit. */

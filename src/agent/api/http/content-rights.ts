@@ -16,11 +16,16 @@ import type { RouteRequest } from './route.ts'
 
 type Asking = Pick<RouteRequest, 'parts' | 'caller'>
 
+/** The catalog's names, as far as the seeds show them to this node and to the caller's token. */
+export function namesFor({ parts, caller: { signer } }: Asking): Names {
+  return new Names(parts.catalog, parts.deliveries.viewers.shown({ signer, isForOrder: true }))
+}
+
 /** The ids of the caller's contents; undefined if it has all. Errors: data-dir-unusable, those of `Names`. */
 export async function contentsOf({ parts, caller }: Asking): Promise<ReadonlySet<string> | undefined> {
   const identity = limitedOf(caller)
   if (identity === undefined) return undefined
-  const names = identity.contents === undefined ? [] : await new Names(parts.catalog).list()
+  const names = identity.contents === undefined ? [] : await namesFor({ parts, caller }).list()
   const named = names.filter(({ name }) => mayTakeName(identity, name)).map(({ contentId }) => contentId)
   return new Set([...(await parts.brought.of(identity)), ...parts.deliveries.orders.contentsSentBy(identity), ...named])
 }

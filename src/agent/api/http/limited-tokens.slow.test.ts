@@ -81,6 +81,22 @@ test("a limited token is not served from somebody else's reading of a signed URL
   assert.doesNotMatch(String((await send(ci, guessed, { id })).bytes), /Signature=right/)
 })
 
+test('a limited token sees no order of others, and no figure that tells what a machine had', async (t) => {
+  const { api, as } = await secured(t)
+  const [admin, ci] = [as({ name: 'boss', role: 'admin' }), as(CI)]
+  const source = await api.bed.file('secret-source', randomBytes(99))
+  await send(admin, source, { id: 'theirs' })
+  for (const path of ['/v1/deliveries', '/v1/deliveries?scope=cluster', '/v1/deliveries/theirs', '/v1/deliveries/theirs/events'])
+    assert.doesNotMatch(String((await ci('GET', path)).bytes), /secret-source/, path)
+  assert.match(String((await send(ci, URL_A, { id: 'theirs' })).bytes), /the id theirs belongs to another delivery\./)
+  for (const path of ['/v1/board', '/v1/why', '/v1/gets', '/v1/images', '/v1/image-pulls', '/metrics'])
+    assert.equal(codeOf(await ci('GET', path)), 'token-limited', path)
+
+  const receivedBy = (answer: Answer): unknown => (answer.json() as DeliveryInfo).members[0]!.receipt!.receivedBytes
+  assert.equal(receivedBy(await send(ci, source, { id: 'guess', dest: 'g' })), 99)
+  assert.equal(receivedBy(await admin('GET', '/v1/deliveries/guess')), 0)
+})
+
 test('a token with the role live reaches only its topics and streams', async (t) => {
   const { as } = await secured(t)
   const admin = as({ name: 'boss', role: 'admin' })

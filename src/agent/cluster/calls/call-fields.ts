@@ -22,6 +22,12 @@ export const priority = z.enum(PRIORITIES)
 export const differenceMode = z.enum(DIFFERENCE_MODES)
 export const nodeName = z.string().min(1).max(255)
 export const nodeAddress = z.string().min(1).max(300)
+/** The field by which a member asks on behalf of a token that its API was shown (security/access/token-proof.ts). */
+export const tokenShown = { tokenProof: z.exactOptional(z.string().max(16_384)) }
+
+export interface TokenShown {
+  readonly tokenProof?: string
+}
 
 /**
  * Keeps the bounds of a field out of the OpenAPI document. It is for shapes that both a call and an answer of the API have: a member's

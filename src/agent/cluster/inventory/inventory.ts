@@ -9,7 +9,7 @@ import { z } from 'zod'
 import { fail } from '../../base/errors.ts'
 import type { Inferred } from '../../base/inferred.ts'
 import { isLive } from '../calls/member-calls.ts'
-import { nothing } from '../calls/call-fields.ts'
+import { nothing, type TokenShown } from '../calls/call-fields.ts'
 import { nodeCall } from '../calls/node-call.ts'
 import { isExpected } from '../membership/selector.ts'
 import { isLimited, type Member } from '../membership/member.ts'
@@ -57,9 +57,9 @@ export class Inventory {
   }
 
   /** The machines, sorted by name. In a cluster that is not secured these are only the listed members. Errors: member-unreachable. */
-  async machines(): Promise<InventoryMachine[]> {
+  async machines(shown?: TokenShown): Promise<InventoryMachine[]> {
     const { calls } = this.#parts
-    const entries = await this.#entries()
+    const entries = await this.#entries(shown)
     const listed = new Map([calls.self, ...calls.others()].map((member) => [member.name, member]))
     const names = [...new Set([...listed.keys(), ...entries.keys()])].toSorted()
     return names.flatMap((name) => this.#machineOf(name, listed.get(name), entries.get(name)) ?? [])
@@ -142,12 +142,12 @@ export class Inventory {
     return entry
   }
 
-  async #entries(): Promise<Map<string, InventoryEntry>> {
+  async #entries(shown?: TokenShown): Promise<Map<string, InventoryEntry>> {
     const { calls, records } = this.#parts
     if (!this.#isKept) return new Map()
     const replicas = records.replicas.all()
     if (this.isHere) return new Map([...records.subjects('inventory')].map((subject) => [nameOf(subject), entryOf(records.held(subject))]))
-    const { subjects, from } = await records.list('inventory')
+    const { subjects, from } = await records.list('inventory', shown)
     if (!replicas.some(({ name }) => from.includes(name) && calls.supports(name, 'inventory')))
       throw fail('member-unreachable', { address: 'the seeds', reason: 'none that keeps the inventory answers; that needs 0.5.0 or later' })
     return new Map([...subjects].map(([subject, found]) => [nameOf(subject), this.#note(nameOf(subject), entryOf(found))]))

@@ -15,7 +15,8 @@ export interface Kind {
    */
   readonly hasPinsThatEnd?: true
   /**
-   * Seeds may do everything. `read`: other members may read. `own`: a member may read and write the subjects that name it as their owner.
+   * Seeds may do everything. `read`: other members may read what `Narrowing` leaves them. `own`: a member may read and write the subjects
+   * that name it as their owner.
    */
   readonly forMembers: 'nothing' | 'read' | 'own'
 }

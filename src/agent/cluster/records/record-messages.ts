@@ -1,7 +1,7 @@
 /** The calls between nodes about records, with their params and results (docs/specs/17-records.md §4). Both sides check every field. */
 import { z } from 'zod'
 import type { Ballot } from '../../../core/lib/ballot.ts'
-import { bytes, nodeName, time } from '../calls/call-fields.ts'
+import { bytes, nodeName, time, tokenShown } from '../calls/call-fields.ts'
 import { BUCKETS } from './record-store.ts'
 import { nodeCall } from '../calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
@@ -51,7 +51,7 @@ const after = z.exactOptional(z.tuple([subject, key]))
 
 /** `records.read`: one subject, or all of a kind. `after` is the subject and key at which the page before has ended. */
 export type ReadParams = Inferred<typeof readParams>
-const readParams = z.union([z.object({ subject, after }), z.object({ kind: z.string().max(64), after })])
+const readParams = z.union([z.object({ subject, after, ...tokenShown }), z.object({ kind: z.string().max(64), after, ...tokenShown })])
 
 export type ReadResult = Inferred<typeof readResult>
 const readResult = z.object({

@@ -1,5 +1,6 @@
 /** Answers the calls about records, and checks the callers' rights (record-kinds.ts). docs/specs/17-records.md §4. */
 import { compareBallots } from '../../../core/lib/ballot.ts'
+import type { TokenShown } from '../calls/call-fields.ts'
 import type { Calls } from '../calls/member-calls.ts'
 import type { SteadyTime } from '../../base/time/steady-time.ts'
 import type { Caller } from '../../transfer/data-plane/data-plane.ts'
@@ -14,6 +15,9 @@ import type { RecordStore } from './record-store.ts'
 import { ballotOf, valueOf } from './record.ts'
 import type { HeldRecord, VersionedRecord } from './record.ts'
 
+/** Makes the function that leaves a caller those records of a subject that it may see. Errors: token-refused. */
+export type Narrowing = (from: Caller, shown: TokenShown) => (subject: string, records: HeldRecord[]) => HeldRecord[]
+
 interface Parts {
   readonly calls: Calls
   readonly time: SteadyTime
@@ -21,6 +25,7 @@ interface Parts {
   readonly replicas: Replicas
   readonly repair: RecordRepair
   readonly isSecured: boolean
+  readonly narrowing: Narrowing
   /** Puts records of other nodes into the store. */
   readonly take: (subject: string, records: readonly HeldRecord[]) => Promise<void>
 }
@@ -31,7 +36,7 @@ export function serveRecords(parts: Parts): void {
   calls.handle(RECORDS_READ, (params, from) => Promise.resolve(read(parts, params, from)))
   calls.handle(RECORDS_COPY, (params, from) => copy(parts, params, from))
   calls.handle(RECORDS_SUMS, async ({ subjects }, from) => {
-    const sums = subjects.map((subject) => (mayRead(parts, from, subject) ? store.sumOf(subject) : 0))
+    const sums = subjects.map((subject) => (isTrusted(parts, from) || isOwnOrNew(parts, from, subject) ? store.sumOf(subject) : 0))
     // The caller may drop its own copy once it has this answer, so the records must be on disk first.
     await store.sync()
     return sums
@@ -82,10 +87,12 @@ function read(parts: Parts, params: ReadParams, from: Caller): ReadResult {
     return { subjects: [], hasMore: false, floor: store.floorOf(params.subject) }
   const [lastSubject, lastKey] = params.after ?? ['', '']
   const names = 'subject' in params ? [params.subject] : [...store.subjects(params.kind)].filter((name) => name >= lastSubject).toSorted()
+  const narrowed = parts.narrowing(from, params)
   function* inOrder(): Generator<[string, HeldRecord[]]> {
     for (const name of names) {
-      const records = [...(store.get(name)?.values() ?? [])].filter(({ key }) => name !== lastSubject || key > lastKey)
-      yield [name, records.toSorted((a, b) => (a.key < b.key ? -1 : 1))]
+      const rest = [...(store.get(name)?.values() ?? [])].filter(({ key }) => name !== lastSubject || key > lastKey)
+      const records = narrowed(name, rest)
+      if (records.length > 0) yield [name, records.toSorted((a, b) => (a.key < b.key ? -1 : 1))]
     }
   }
   const [subjects = [], next] = pagesOf(inOrder(), time.now())
@@ -97,10 +104,12 @@ function isTrusted({ isSecured }: Parts, from: Caller): boolean {
 }
 
 function mayRead(parts: Parts, from: Caller, subject: string): boolean {
-  const { forMembers } = kindNamed(kindNameOf(subject))
-  if (isTrusted(parts, from) || forMembers === 'read') return true
-  const held = parts.store.get(subject)
-  return forMembers === 'own' && (held === undefined || valueOf(held.get(OWNER_KEY)) === from.name)
+  return isTrusted(parts, from) || kindNamed(kindNameOf(subject)).forMembers === 'read' || isOwnOrNew(parts, from, subject)
+}
+
+function isOwnOrNew({ store }: Parts, from: Caller, subject: string): boolean {
+  const held = store.get(subject)
+  return kindNamed(kindNameOf(subject)).forMembers === 'own' && (held === undefined || valueOf(held.get(OWNER_KEY)) === from.name)
 }
 
 function mayWrite(parts: Parts, from: Caller, subject: string, written: readonly VersionedRecord[]): boolean {

@@ -10,6 +10,7 @@ import { setMaxListeners } from 'node:events'
 import { compareBallots } from '../../../core/lib/ballot.ts'
 import type { Ballot } from '../../../core/lib/ballot.ts'
 import type { Clock } from '../../base/time/clock.ts'
+import type { TokenShown } from '../calls/call-fields.ts'
 import type { Calls, ServiceLog } from '../calls/member-calls.ts'
 import type { SteadyTime } from '../../base/time/steady-time.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
@@ -21,7 +22,7 @@ import type { KindName } from './record-kinds.ts'
 import { RecordRepair } from './record-repair.ts'
 import { MAX_NAME_CHARACTERS, MAX_RECORD_BYTES, RECORDS_WRITE } from './record-messages.ts'
 import { bytesInCall, pagesOf } from './record-pages.ts'
-import { serveRecords } from './record-server.ts'
+import { serveRecords, type Narrowing } from './record-server.ts'
 import { RecordStore } from './record-store.ts'
 import { ballotOf, highestStamp, isNewer, stampAfter, valueOf } from './record.ts'
 import type { HeldRecord, Subject } from './record.ts'
@@ -93,6 +94,7 @@ export class Records {
   readonly #seenStamps = new Map<string, number>()
   readonly #closing = new AbortController()
   readonly #unwatch: () => void
+  #narrowing: Narrowing = () => (_subject, records) => records
 
   private constructor(parts: RecordsParts, store: RecordStore) {
     const { calls, clock, isSecured } = parts
@@ -106,7 +108,7 @@ export class Records {
     this.#store = store
     this.#replicaCalls = new ReplicaCalls({ ...parts, replicas, closing })
     this.#repair = new RecordRepair({ ...parts, store, replicas, replicaCalls: this.#replicaCalls, take, closing })
-    serveRecords({ ...parts, store, replicas, repair: this.#repair, take })
+    serveRecords({ ...parts, store, replicas, repair: this.#repair, take, narrowing: (from, shown) => this.#narrowing(from, shown) })
     this.#unwatch = calls.onChange((member) => {
       replicas.changed(member.name)
       this.#repair.memberChanged(member)
@@ -118,6 +120,11 @@ export class Records {
     const store = await RecordStore.open(path)
     if (parts.isTemporary === true) store.skipSyncs()
     return new Records(parts, store)
+  }
+
+  /** Sets what other nodes get of the records that they read. It must be called before the node answers calls. */
+  narrowBy(narrowing: Narrowing): void {
+    this.#narrowing = narrowing
   }
 
   /** Levels this node with the other replicas; to be called once the members are known. Resolves after that round, and never rejects. */
@@ -198,11 +205,11 @@ export class Records {
   /**
    * The newest of each record of a subject. Resolves when all replicas have answered or failed, or earlier by `isEnough`. Never rejects.
    */
-  async read(subject: string, reach: Reach = {}): Promise<Read> {
+  async read(subject: string, reach: Reach = {}, shown: TokenShown = {}): Promise<Read> {
     const records = new Map(this.#store.get(subject))
     let floor = 0
     const from = await this.#askReplicas(subject, reach, async (name, owner) => {
-      const answer = await this.#replicaCalls.read(name, { subject }, owner)
+      const answer = await this.#replicaCalls.read(name, { subject, ...shown }, owner)
       const found = answer.found.get(subject) ?? []
       floor = Math.max(floor, answer.floor)
       merge(records, found)
@@ -214,14 +221,17 @@ export class Records {
   }
 
   /** All subjects of a kind, from every replica that answers. Never rejects. */
-  async list(kind: KindName): Promise<{ readonly subjects: ReadonlyMap<string, Subject>; readonly from: readonly string[] }> {
+  async list(
+    kind: KindName,
+    shown: TokenShown = {},
+  ): Promise<{ readonly subjects: ReadonlyMap<string, Subject>; readonly from: readonly string[] }> {
     const { selfName } = this.#parts.calls
     const subjects = new Map([...this.#store.subjects(kind)].map((subject) => [subject, new Map(this.#store.get(subject))]))
     const from = [selfName]
     const others = this.replicas.all().filter(({ name }) => name !== selfName)
     await Promise.allSettled(
       others.map(async ({ name }) => {
-        for (const [subject, found] of (await this.#replicaCalls.read(name, { kind })).found) {
+        for (const [subject, found] of (await this.#replicaCalls.read(name, { kind, ...shown })).found) {
           if (!subjects.has(subject)) subjects.set(subject, new Map())
           merge(subjects.get(subject)!, found)
         }

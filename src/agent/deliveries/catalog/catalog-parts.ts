@@ -1,6 +1,7 @@
 /** The parts of a node that the catalog's names, export and import need, and the checks that they share. */
 import type { Clock } from '../../base/time/clock.ts'
 import { fail } from '../../base/errors.ts'
+import type { TokenShown } from '../../cluster/calls/call-fields.ts'
 import type { Decisions } from '../../cluster/etcd/decisions.ts'
 import { COPIES } from '../../cluster/records/replicas.ts'
 import type { KindName } from '../../cluster/records/record-kinds.ts'
@@ -27,8 +28,12 @@ export function mustBeSeed({ node, lacksSeedRole }: CatalogParts, doing: string)
 }
 
 /** Lists all subjects of a kind. Errors: keepers-unreachable, if so many replicas were silent that a subject could be missing. */
-export async function listWhole({ node: { records } }: CatalogParts, kind: KindName): Promise<ReadonlyMap<string, Subject>> {
-  const { subjects, from } = await records.list(kind)
+export async function listWhole(
+  { node: { records } }: CatalogParts,
+  kind: KindName,
+  shown?: TokenShown,
+): Promise<ReadonlyMap<string, Subject>> {
+  const { subjects, from } = await records.list(kind, shown)
   mustHaveAnswered(records.replicas.all(), from)
   return subjects
 }

@@ -1,6 +1,7 @@
 /** Moved names: a name such as `app:latest` stands for a content id. They lie in records, or in etcd. docs/operating/sources.md. */
 import { isContentId } from '../contents/source-name.ts'
 import { fail } from '../../base/errors.ts'
+import type { TokenShown } from '../../cluster/calls/call-fields.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'
 import type { NameChange, NameInfo, NameOrder } from './catalog-api.ts'
 import { listWhole, mustBeSeed, mustHaveAnswered } from './catalog-parts.ts'
@@ -17,9 +18,12 @@ const NOT_CONFIRMED = 'too few of them have confirmed the change, which may or m
 /** Errors of all methods: name-invalid, keepers-unreachable, those of `Decisions`. */
 export class Names {
   readonly #parts: CatalogParts
+  readonly #shown: TokenShown
 
-  constructor(parts: CatalogParts) {
+  /** Without a token, a member that is no seed does not find the names of contents that went only to others. */
+  constructor(parts: CatalogParts, shown: TokenShown = {}) {
     this.#parts = parts
+    this.#shown = shown
   }
 
   /** Errors: name-not-found. */
@@ -40,7 +44,7 @@ export class Names {
   async records(): Promise<Map<string, VersionedRecord>> {
     if (this.#parts.decisions !== undefined) return listInEtcd(this.#parts.decisions)
     const names = new Map<string, VersionedRecord>()
-    for (const [subject, records] of await listWhole(this.#parts, 'name')) {
+    for (const [subject, records] of await listWhole(this.#parts, 'name', this.#shown)) {
       const record = records.get(NAME_KEY)
       if (record !== undefined) names.set(subject.slice(NAME_SUBJECTS.length), record)
     }
@@ -78,7 +82,7 @@ export class Names {
   async #read(name: string): Promise<VersionedRecord | undefined> {
     const { decisions, node } = this.#parts
     if (decisions !== undefined) return readInEtcd(decisions, name)
-    const { records, from } = await node.records.read(NAME_SUBJECTS + name)
+    const { records, from } = await node.records.read(NAME_SUBJECTS + name, {}, this.#shown)
     mustHaveAnswered(node.records.replicas.of(NAME_SUBJECTS + name), from)
     return records.get(NAME_KEY)
   }

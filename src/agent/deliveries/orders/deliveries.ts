@@ -28,6 +28,8 @@ import { Inbounds } from './receiving/inbound.ts'
 import { Payloads } from './payloads.ts'
 import { ORDERS_POLICY } from './delivery-messages.ts'
 import { YieldWatches } from './yield-watches.ts'
+import { recordNarrowing } from './sight/narrowed-records.ts'
+import { Viewers, type Viewer } from './sight/viewers.ts'
 import { Ranks } from './ranks.ts'
 import type { DeliveryObserver, MulticastReach } from './sending/sent-delivery.ts'
 import { TicketSupplier } from './sending/ticket-supplier.ts'
@@ -110,6 +112,8 @@ export class Deliveries {
   /** The histories of releases. */
   readonly destinations: Destinations
   readonly inventory: Inventory
+  /** Decides who sees which orders. */
+  readonly viewers: Viewers
   readonly #report: () => void
   readonly #archive: ReleaseArchive
   readonly #node: Node
@@ -132,6 +136,9 @@ export class Deliveries {
     const ticketSupplier = new TicketSupplier({ calls, time, publisher, locator, listings })
     const yields = new YieldWatches(node)
     this.#gets = new Gets({ ...node, ledger, publisher, fetcher, transfers, yields })
+    const [destRoot = '/'] = destRoots
+    const viewers = (this.viewers = new Viewers({ calls, guard: options.guard, destRoot }))
+    records.narrowBy(recordNarrowing({ viewers, records, ledger }))
     const ranks = new Ranks({ ...node, ledger })
     const inventory = (this.inventory = new Inventory({ ...node, revokedForMs: (name) => options.guard?.revokedForMs(name) }))
     const hasInventory = node.isSecured && node.isTemporary !== true
@@ -142,6 +149,7 @@ export class Deliveries {
       pausedWays: options.pausedWays,
       onReleased: this.#report,
       ranks,
+      viewers,
       dataPlane,
       ledger,
       calls,
@@ -168,6 +176,7 @@ export class Deliveries {
       ...{ ...common, publisher, transfers, updates, records, decisions, apiPlace, graceMs, callTimeoutMs },
       rates: this.#rates,
       yields,
+      viewers,
       inventory,
       joined: node.joined,
       isTemporary: node.isTemporary === true,
@@ -177,12 +186,11 @@ export class Deliveries {
     })
     this.sent = sent
     this.cluster = sent.cluster
-    const [destRoot = '/'] = destRoots
     this.#archive = new ReleaseArchive({ ...node, guard, destRoot, earlier: options.earlierReleases })
     this.destinations = new Destinations({
-      ...{ ...node, ledger, destRoot, inventory, archive: this.#archive },
-      orders: () => this.cluster.orders(),
-      lapsed: () => this.cluster.lapsed(),
+      ...{ ...node, ledger, destRoot, inventory, viewers, archive: this.#archive },
+      orders: (signer) => this.cluster.orders(signer),
+      lapsed: (signer) => this.cluster.lapsed(signer),
       inUseHere: (params) => this.inbounds.releaseInUse(params),
     })
     this.orders = new Orders({
@@ -241,9 +249,11 @@ export class Deliveries {
     })
   }
 
-  /** The swarm in which this node gets or gives the content of a delivery. */
-  swarmOf(id: string): string | undefined {
-    return (this.#ledger.inbounds.get(id) ?? this.#ledger.orders.get(id))?.ticket.swarmId
+  /** The swarm in which this node gets or gives the content of a delivery. A `viewer` is told only if the order was given to it. */
+  swarmOf(id: string, viewer?: Viewer): string | undefined {
+    const [inbound, order] = [this.#ledger.inbounds.get(id), this.#ledger.orders.get(id)]
+    const origin = inbound?.origin.name ?? order?.lead?.origin
+    return viewer === undefined || (origin !== undefined && origin === viewer.member?.name) ? (inbound ?? order)?.ticket.swarmId : undefined
   }
 
   /** The contents that running deliveries still need here, even if no transfer is active at the moment. */

@@ -7,7 +7,19 @@ import { isAmount } from '../../../core/lib/amount.ts'
 import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 import type { FileAttributes, Placing } from '../../transfer/data-plane/output-request.ts'
-import { bytes, differenceMode, errorBody, hex, nodeName, nothing, priority, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
+import {
+  bytes,
+  differenceMode,
+  errorBody,
+  hex,
+  nodeName,
+  nothing,
+  priority,
+  rules,
+  ticket,
+  time,
+  tokenShown,
+} from '../../cluster/calls/call-fields.ts'
 import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { MAX_LINE_CHARACTERS } from '../releases/output-lines.ts'
@@ -233,7 +245,7 @@ const yieldingParams = z.object({ swarmId: z.exactOptional(hex) })
 // The calls.
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
 export const ORDERS_POLICY = nodeCall('orders.policy', nothing, z.object({ takesFromMembers: z.boolean() }))
-export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path }), releaseInUse)
+export const RELEASE_IN_USE = nodeCall('release.in-use', z.object({ dest: path, ...tokenShown }), releaseInUse)
 export const DELIVERY_NOTICE = nodeCall('delivery.notice', noticeParams, nothing)
 export const DELIVERY_OFFER = nodeCall('delivery.offer', readingNeeds(offerParams), receiverStateResult)
 export const DELIVERY_ASK = nodeCall('delivery.ask', askParams, receiverStateResult)

@@ -333,7 +333,7 @@ test("a limited token undoes only at its places, never to another group's releas
     await bed.send('seed1', { source: await bed.file(id, Buffer.from(id)), id, name: 'app', selector, release: true })
   const ci = signer({ name: 'ci', role: 'deliver', to: 'role=web', destinations: ['app'] })
   const elsewhere = signer({ name: 'docs', role: 'deliver', destinations: ['docs'] })
-  await assert.rejects(bed.awaited(seed.orders.undo('v2', {}, elsewhere)), /the token docs may write only below docs/)
+  await assert.rejects(bed.awaited(seed.orders.undo('v2', {}, elsewhere)), failsWith('delivery-not-found'))
   await assert.rejects(bed.awaited(seed.orders.undo('app', { selector: 'role=db' }, ci)), failsWith('order-refused'))
   await assert.rejects(bed.awaited(seed.orders.undo('app', { selector: 'role=web', toRelease: 'db' }, ci)), failsWith('token-limited'))
   const undo = await bed.awaited(seed.orders.undo('v2', {}, ci))

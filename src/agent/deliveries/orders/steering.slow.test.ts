@@ -29,7 +29,10 @@ async function replace(
   await bed.shown('seed2', 'v1', ({ state }) => state === 'standing')
   const [fetching, letFetch] = gate()
   bed.cluster.pieceGate = (node) => (node === 'web1' ? fetching : Promise.resolve())
+  // A plain member learns of the older order only while a seed takes the orders of members.
+  if (token === undefined) open.add('seed2')
   await order(origin, 'v2', token && signer(token))
+  open.delete('seed2')
   await bed.shown('seed2', 'v2', ({ contentId }) => contentId !== undefined)
   if (isRestarted) bed.crash(origin)
   else bed.kill(origin)

@@ -1,13 +1,13 @@
 /** The two calls by which one node's board asks other nodes. Neither changes anything. */
 import { z } from 'zod'
-import { bytes, nodeName, nothing } from '../../cluster/calls/call-fields.ts'
+import { bytes, nodeName, nothing, tokenShown } from '../../cluster/calls/call-fields.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
-/** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one. */
-const swarmParams = z.object({ delivery: deliveryId })
+/** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one and the caller may see it. */
+const swarmParams = z.object({ delivery: deliveryId, ...tokenShown })
 const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
   swarm: z.exactOptional(
     z.object({

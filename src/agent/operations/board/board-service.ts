@@ -4,6 +4,8 @@
  * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
  * no timer and no data for it.
  */
+import { remember } from '../../base/remember.ts'
+import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
 import type { BoardFocus, BoardUpdate } from './board-data.ts'
 import type { BoardParts } from './board-sources.ts'
 import type { ClusterBoard } from './cluster-board.ts'
@@ -11,11 +13,14 @@ import type { RegistryBytes } from './board-calls.ts'
 
 /** The board is dropped when no viewer has asked for so long. */
 const UNWATCHED_MS = 60_000
+/** Beyond this many boards, the one that was asked for least recently is dropped. */
+const MAX_BOARDS = 8
 
 export class BoardService {
   readonly #parts: BoardParts
   readonly #counted = { engineBytes: 0, cacheBytes: 0, cacheSavedBytes: 0 }
-  #board: Promise<ClusterBoard> | undefined
+  /** By the serial number of their viewers' token. The operator's board has the empty key. */
+  readonly #boards = new Map<string, Promise<ClusterBoard>>()
   #cancelDrop: () => void = () => undefined
 
   constructor(parts: BoardParts) {
@@ -24,8 +29,8 @@ export class BoardService {
     calls.handleOnceLoaded(['board.registry', 'board.swarm'], async () => {
       const { BOARD_REGISTRY, BOARD_SWARM } = await import('./board-calls.ts')
       calls.handle(BOARD_REGISTRY, () => this.#registryBytes())
-      calls.handle(BOARD_SWARM, async ({ delivery }) => {
-        const swarmId = deliveries.swarmOf(delivery)
+      calls.handle(BOARD_SWARM, async (params, from) => {
+        const swarmId = deliveries.swarmOf(params.delivery, deliveries.viewers.ofCall(from, params))
         const swarm = swarmId === undefined ? undefined : await dataPlane.swarmDetail(swarmId)
         return swarm === undefined ? {} : { swarm }
       })
@@ -43,17 +48,21 @@ export class BoardService {
     if (isSaved) this.#counted.cacheSavedBytes += bytes
   }
 
-  /** As `ClusterBoard.update`. */
-  async update(focus: BoardFocus, cursor: string | undefined): Promise<BoardUpdate> {
+  /** As `ClusterBoard.update`. At a member that is no seed, a token sees more than the operator does, and so has a board of its own. */
+  async update(focus: BoardFocus, cursor: string | undefined, token?: Asker['signer']): Promise<BoardUpdate> {
+    const { viewers } = this.#parts.deliveries
+    const signer = viewers.seesAll(undefined) && viewers.seesAll(token) ? undefined : token
+    const key = signer?.identity.serial ?? ''
     this.#cancelDrop()
-    this.#cancelDrop = this.#parts.clock.schedule(UNWATCHED_MS, () => (this.#board = undefined))
-    this.#board ??= this.#open()
-    return (await this.#board).update(focus, cursor)
+    this.#cancelDrop = this.#parts.clock.schedule(UNWATCHED_MS, () => this.#boards.clear())
+    const board = this.#boards.get(key) ?? this.#open(signer)
+    remember(this.#boards, key, board, MAX_BOARDS)
+    return (await board).update(focus, cursor)
   }
 
-  async #open(): Promise<ClusterBoard> {
+  async #open(signer: Asker['signer']): Promise<ClusterBoard> {
     const [{ ClusterBoard }, { agentSources }] = await Promise.all([import('./cluster-board.ts'), import('./board-sources.ts')])
-    return new ClusterBoard(agentSources(this.#parts))
+    return new ClusterBoard(agentSources(this.#parts, signer))
   }
 
   async #registryBytes(): Promise<RegistryBytes> {

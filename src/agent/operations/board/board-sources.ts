@@ -12,6 +12,7 @@ import type { Board, ReleaseRow } from './board-data.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import type { RegistryBytes } from './board-calls.ts'
 import type { ChainInfo } from '../../live/chains/chain-info.ts'
+import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
 import { readFleet } from './fleet-figures.ts'
 
 export interface BoardSources {
@@ -23,6 +24,8 @@ export interface BoardSources {
   goneForMs(name: string): number
   /** Undefined for agents of Serf and of version 0.1. */
   versionOf(name: string): string | undefined
+  /** Says which orders the viewer does not see, if there are such. */
+  notice?(): string | undefined
   index(): Promise<IndexedDelivery[]>
   delivery(id: string): Promise<DeliveryInfo | undefined>
   /** Gives a sentence where the node has nothing to tell. */
@@ -51,26 +54,31 @@ export interface BoardParts extends Pick<Node, 'clock' | 'dataPlane' | 'calls'> 
 
 const CALL_OPTIONS = { timeoutMs: 3000 }
 
-export function agentSources(parts: BoardParts): BoardSources {
+/** `signer` is the viewer's token. */
+export function agentSources(parts: BoardParts, signer?: Asker['signer']): BoardSources {
   const { calls } = parts
-  const { cluster } = parts.deliveries
+  const { cluster, viewers } = parts.deliveries
   return {
     clock: parts.clock,
     agent: { name: calls.selfName, version: parts.version },
     members: () => [calls.self, ...calls.others()],
     goneForMs: (name) => calls.goneForMs(name),
     versionOf: (name) => (name === calls.selfName ? parts.version : calls.agentVersion(name)),
-    index: () => cluster.index(),
-    delivery: (id) => cluster.find(id),
+    notice: () => viewers.noticeFor(signer),
+    index: () => cluster.index(signer),
+    delivery: (id) => cluster.find(id, signer),
     async swarm(name, delivery) {
+      if (name !== calls.selfName && !viewers.seesAll(signer) && (await cluster.find(delivery, signer))?.origin !== calls.selfName)
+        return viewers.noticeFor(signer)!
       const tooOld = ifTooOld(BOARD_SWARM, () => ({ swarm: 'Its agent is too old to tell its peers and chunks.' }))
-      const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery }, CALL_OPTIONS).catch(tooOld)
+      const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery, ...viewers.shown({ signer }) }, CALL_OPTIONS).catch(tooOld)
       if (swarm !== undefined) return swarm
-      if ((await cluster.find(delivery))?.isImage === true) return 'Each layer of an image has a swarm of its own. See: polycast image why'
+      if ((await cluster.find(delivery, signer))?.isImage === true)
+        return 'Each layer of an image has a swarm of its own. See: polycast image why'
       return 'It has no record of exchanging chunks of this delivery.'
     },
     registryBytes: (name) => calls.call({ name }, BOARD_REGISTRY, {}, CALL_OPTIONS),
-    releases: async () => (await readFleet(parts.deliveries)).releases,
+    releases: async () => (await readFleet(parts.deliveries, signer)).releases,
     async chains() {
       const live = await parts.live()
       const [{ streams }, { topics }] = await Promise.all([live.streams.list(), live.topics.list('**')])

@@ -138,6 +138,7 @@ export class ClusterBoard {
       problems: [
         ...Object.entries(unread).flatMap(([part, read]) => (read?.problem ? [`${part} cannot be read now. ${read.problem}`] : [])),
         ...(isUnknown && focus.delivery !== undefined ? [`No node knows a delivery with the id ${focus.delivery}.`] : []),
+        ...[this.#sources.notice?.() ?? []].flat(),
       ],
       nodes: Object.fromEntries(nodes),
       deliveries: Object.fromEntries(rows),

@@ -9,6 +9,7 @@ import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
+import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
 import type { Evidence, Witness } from './judging/evidence.ts'
 import { slowestFirst, transferMs } from './judging/scene.ts'
 import { findSubject, notFound, type Found } from './subjects.ts'
@@ -30,14 +31,17 @@ export interface WhySources extends Pick<BoardSources, 'agent' | 'clock' | 'memb
   ask(member: string, question: FactsQuestion): Promise<Answer>
 }
 
-export function sourcesOf(parts: WhyParts): WhySources {
+export function sourcesOf(parts: WhyParts, signer?: Asker['signer']): WhySources {
   const { calls } = parts
+  const shown = parts.deliveries.viewers.shown({ signer })
   return {
-    ...agentSources(parts),
+    ...agentSources(parts, signer),
     async ask(name, question) {
       if (!calls.isLive(name)) return 'silent'
       try {
-        return await calls.call({ name }, WHY_FACTS, question, CALL_OPTIONS).catch(ifTooOld(WHY_FACTS, () => 'outdated' as const))
+        return await calls
+          .call({ name }, WHY_FACTS, { ...question, ...shown }, CALL_OPTIONS)
+          .catch(ifTooOld(WHY_FACTS, () => 'outdated' as const))
       } catch {
         // The report names the member, and the doctor finds out why it does not answer.
         return 'silent'

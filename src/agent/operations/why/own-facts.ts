@@ -2,17 +2,25 @@
 import { readFile } from 'node:fs/promises'
 import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import { listAddresses } from '../../base/network/interfaces.ts'
+import type { Viewer } from '../../deliveries/orders/sight/viewers.ts'
 import { MAX_TOLD_TRANSFERS, type FactsAnswer, type FactsQuestion } from './why-calls.ts'
 import type { WhyParts } from './why-service.ts'
 
-export async function ownFacts(parts: WhyParts, { delivery, image, swarms = [] }: FactsQuestion): Promise<FactsAnswer> {
+/** A member that is no seed is told of the deliveries that it has ordered. Of other transfers it gets only the link to itself. */
+export async function ownFacts(parts: WhyParts, { delivery, image, swarms = [] }: FactsQuestion, viewer?: Viewer): Promise<FactsAnswer> {
   const { dataPlane, calls, contents, deliveries } = parts
   const all = await dataPlane.transferFacts()
   const ids = new Set([...swarms, delivery === undefined ? undefined : deliveries.swarmOf(delivery)])
   // A node that has transferred no blob need not load the parts for images.
   if (image !== undefined && all.some(({ isForImages }) => isForImages))
     for (const digest of (await parts.images()).views.blobsOf(image)) for (const id of await contents.blobs.contentsOf(digest)) ids.add(id)
-  const meant = all.filter(({ swarmId, contentId }) => ids.has(swarmId) || ids.has(contentId))
+  const ordered = delivery === undefined ? undefined : deliveries.swarmOf(delivery, viewer)
+  const meant = all.flatMap((facts) => {
+    if (!ids.has(facts.swarmId) && !ids.has(facts.contentId)) return []
+    if (viewer === undefined || facts.swarmId === ordered || facts.contentId === ordered) return facts
+    const links = facts.links.filter(({ peer }) => peer === viewer.member?.name)
+    return links.length === 0 ? [] : { ...facts, links }
+  })
   // An image may have many blobs, of which the slowest matter. A content may have been delivered often, and the last times matter.
   const weight = ({ receivingMs, begunAt }: TransferFacts): number => (image === undefined ? begunAt : receivingMs)
   const transfers = meant.toSorted((a, b) => weight(b) - weight(a)).slice(0, MAX_TOLD_TRANSFERS)

@@ -1,6 +1,6 @@
 /** `why.facts`, the call by which one node asks another for its measurements. It changes nothing. */
 import { z } from 'zod'
-import { hex } from '../../cluster/calls/call-fields.ts'
+import { hex, tokenShown } from '../../cluster/calls/call-fields.ts'
 import { transferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
@@ -15,6 +15,7 @@ const factsQuestion = z.object({
   delivery: z.exactOptional(deliveryId),
   image: z.exactOptional(z.string().min(1).max(1024)),
   swarms: z.exactOptional(z.array(hex).max(MAX_TOLD_TRANSFERS)),
+  ...tokenShown,
 })
 
 export type FactsAnswer = Inferred<typeof factsAnswer>

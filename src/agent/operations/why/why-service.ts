@@ -1,5 +1,6 @@
 /** The part of `polycast why` that every agent runs. It loads the rest when a user or another node asks. */
 import type { BoardParts } from '../board/board-sources.ts'
+import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
 import type { Images } from '../../images/distribution/images.ts'
 import type { WhyQuestion, WhyReport } from './why-report.ts'
 import type { Contents } from '../../deliveries/contents/contents.ts'
@@ -16,13 +17,15 @@ export class WhyService {
     this.#parts = parts
     parts.calls.handleOnceLoaded(['why.facts'], async () => {
       const [{ WHY_FACTS }, { ownFacts }] = await Promise.all([import('./why-calls.ts'), import('./own-facts.ts')])
-      parts.calls.handle(WHY_FACTS, (question) => ownFacts(parts, question))
+      parts.calls.handle(WHY_FACTS, async (question, from) => ownFacts(parts, question, parts.deliveries.viewers.ofCall(from, question)))
     })
   }
 
   /** Errors: subject-not-found, member-unreachable. */
-  async explain(question: WhyQuestion): Promise<WhyReport> {
+  async explain(question: WhyQuestion, signer?: Asker['signer']): Promise<WhyReport> {
     const [{ gather, sourcesOf }, { judge }] = await Promise.all([import('./gathering.ts'), import('./judging/judge.ts')])
-    return judge(await gather(sourcesOf(this.#parts), question))
+    const report = judge(await gather(sourcesOf(this.#parts, signer), question))
+    const notice = this.#parts.deliveries.viewers.noticeFor(signer)
+    return notice === undefined ? report : { ...report, notes: [...report.notes, notice] }
   }
 }

@@ -19,6 +19,7 @@ import type { OrderSigner } from './api-access.ts'
 import { bridgesOf, identityIn, signerOf, signOrder } from './signed-order.ts'
 import type { OrderSignature, OrderTerms, OrderWords } from './signed-order.ts'
 import { forbiddenRights, mayReach, maySteer } from './token-limits.ts'
+import { provedCertificate } from './token-proof.ts'
 
 export interface OrderGuardOptions {
   readonly now: () => number
@@ -132,6 +133,14 @@ export class OrderGuard {
     const identity = certificate && this.#peers.examine(certificate, signature.at, bridgesOf(signature))
     if (identity === undefined || identity instanceof Error) return false
     return mayOrder(identity) && Math.abs(this.#options.now() - signature.at) <= MAX_COMMAND_AGE_MS
+  }
+
+  /** The token that the API of `member` was shown, by that member's proof. Errors: token-refused. */
+  provedToken(proof: string, member: string): Identity {
+    const identity = this.#peers.examine(provedCertificate(proof, member), this.#options.now())
+    if (identity instanceof Error) throw fail('token-refused', { reason: clauseOf(identity) }, identity)
+    if (identity.role !== 'read' && !mayOrder(identity)) throw fail('token-refused', { reason: `it has the role ${identity.role}` })
+    return identity
   }
 
   /** Refuses an order before its source is read, if any receiver would refuse the token. Errors: order-refused, token-limited. */

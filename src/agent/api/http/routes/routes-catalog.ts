@@ -9,7 +9,7 @@ import { isContentId } from '../../../deliveries/contents/source-name.ts'
 import { fail } from '../../../base/errors.ts'
 import type { ErrorCode } from '../../../base/error-table.ts'
 import { contentTypeOf, bodyPieces } from '../../../base/serving/request-body.ts'
-import { hasName, mustHaveName } from '../content-rights.ts'
+import { hasName, mustHaveName, namesFor } from '../content-rights.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { RouteReply, RouteRequest } from '../route.ts'
 import {
@@ -42,7 +42,8 @@ export const CATALOG_ROUTES = [
     summary: 'The names of the cluster',
     responses: { 200: json('All names.', nameList) },
     errors: UNREACHABLE,
-    handle: async ({ parts, caller }) => ok({ names: (await new Names(parts.catalog).list()).filter(({ name }) => hasName(caller, name)) }),
+    handle: async ({ parts, caller }) =>
+      ok({ names: (await namesFor({ parts, caller }).list()).filter(({ name }) => hasName(caller, name)) }),
   }),
   route({
     ...NAME,
@@ -54,7 +55,7 @@ export const CATALOG_ROUTES = [
     errors: ['name-invalid', 'name-not-found', ...UNREACHABLE],
     async handle({ parts, path, caller }) {
       mustHaveName(caller, path.name)
-      return ok(await new Names(parts.catalog).show(path.name))
+      return ok(await namesFor({ parts, caller }).show(path.name))
     },
   }),
   route({

@@ -55,7 +55,7 @@ export const DASHBOARD_ROUTES = [
       node: z.string().min(1).max(255).optional().describe('a node to show with its peers, its receipt and its chunks'),
     }),
     responses: { 200: json('The board, or its changes.', boardUpdate as z.ZodType as z.ZodType<BoardUpdate>) },
-    handle: async ({ parts, query: { cursor, ...focus } }) => ok(await parts.board.update(focus, cursor)),
+    handle: async ({ parts, query: { cursor, ...focus }, caller }) => ok(await parts.board.update(focus, cursor, caller.signer)),
   }),
 ]
 

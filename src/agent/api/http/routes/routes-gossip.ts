@@ -60,7 +60,7 @@ export const GOSSIP_ROUTES = [
     description: 'A machine stays until it leaves, is forgotten or is revoked. Without a secured cluster, only listed members are shown.',
     responses: { 200: json('The machines, by name.', inventoryList) },
     errors: ['member-unreachable'],
-    handle: async ({ parts }) => ok({ machines: await parts.deliveries.inventory.machines() }),
+    handle: async ({ parts: { deliveries }, caller }) => ok({ machines: await deliveries.destinations.machines(caller.signer) }),
   }),
   route({
     method: 'GET',

@@ -143,6 +143,6 @@ export const IMAGE_ROUTES = [
   }),
 ]
 
-async function pullOf({ parts, path }: RouteRequest<undefined, undefined, 'id'>): Promise<DeliveryInfo> {
-  return (await parts.images()).pulls.show(path.id)
+async function pullOf({ parts, path, caller }: RouteRequest<undefined, undefined, 'id'>): Promise<DeliveryInfo> {
+  return (await parts.images()).pulls.show(path.id, caller.signer)
 }

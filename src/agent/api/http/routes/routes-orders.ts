@@ -4,14 +4,13 @@ import type { IncomingMessage } from 'node:http'
 import { z } from 'zod'
 import { onAbort } from '../../../base/waiting.ts'
 import type { Get } from '../../../deliveries/orders/getting/get-run.ts'
-import { Names } from '../../../deliveries/catalog/moved-names.ts'
 import { NAME_SOURCE } from '../../../deliveries/catalog/name-record.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
 import type { SendOrder } from '../../../deliveries/orders/order-requests.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { isContentId, parseSendSource } from '../../../deliveries/contents/source-name.ts'
-import { mustHaveName, ownContent, withOwnSourceKey } from '../content-rights.ts'
+import { mustHaveName, namesFor, ownContent, withOwnSourceKey } from '../content-rights.ts'
 import { joined, replyQuery, replyWith } from '../order-reply.ts'
 import type { ReplyQuery } from '../order-reply.ts'
 import { json, lines, ok, routesOf } from '../route.ts'
@@ -108,18 +107,20 @@ export const ORDER_ROUTES = [
       const { deliveries } = request.parts
       await request.parts.decided(request.body.selector)
       const order = withOwnSourceKey(withoutOwnKeys(request.body, request.caller), request.caller)
-      const check = (earlier: DeliveryInfo): Promise<void> =>
-        deliveries.orders.checkRepeated(order, earlier, request.caller.signer, request.closed)
-      const same = await deliveries.orders.findSame(request.body)
-      if (same !== undefined) return replyWith(request, await joined(request, deliveries.cluster.watch(same), check), () => undefined)
+      const { signer } = request.caller
+      const check = (earlier: DeliveryInfo): Promise<void> => deliveries.orders.checkRepeated(order, earlier, signer, request.closed)
+      const same = await deliveries.orders.findSame(request.body, signer)
+      if (same !== undefined)
+        return replyWith(request, await joined(request, deliveries.cluster.watch(same, signer), check), () => undefined)
       const isRepeated = deliveries.orders.has(request.body.id ?? '')
       const isDetached = request.query.reply === 'start'
-      const delivery = await deliveries.send(order, isDetached, ageOf(request.raw), request.caller.signer).catch((error: unknown) => {
+      const delivery = await deliveries.send(order, isDetached, ageOf(request.raw), signer).catch((error: unknown) => {
         // Another node has recorded the same order while the source was being opened here.
-        if (isPolycastError(error, 'delivery-moved')) return deliveries.cluster.show(String(error.params['id']))
+        if (isPolycastError(error, 'delivery-moved')) return deliveries.cluster.show(String(error.params['id']), signer)
         throw error
       })
-      if ('state' in delivery) return replyWith(request, await joined(request, deliveries.cluster.watch(delivery), check), () => undefined)
+      if ('state' in delivery)
+        return replyWith(request, await joined(request, deliveries.cluster.watch(delivery, signer), check), () => undefined)
       if (isDetached) await untilRead(request, delivery)
       else if (request.closed.aborted && request.body.id === undefined) delivery.cancel(LEFT)
       return replyWith(request, isRepeated ? await joined(request, delivery, check) : delivery, () => undefined)
@@ -135,17 +136,19 @@ export const ORDER_ROUTES = [
       scope: z
         .enum(['node', 'cluster'])
         .default('node')
-        .describe('node: those ordered here; cluster: those of all nodes, the same at each'),
+        .describe('node: those ordered here; cluster: those of all nodes, as far as the caller may see them'),
     }),
     responses: {
       200: json('All that run, and the last ones that ended; and the current transfers to or from other nodes.', deliveryList),
     },
     errors: ['member-unreachable'],
-    handle: async ({ parts, query }) => {
-      const transfers = await parts.deliveries.transfers()
-      if (query.scope === 'cluster') await parts.joined()
-      const deliveries = query.scope === 'cluster' ? await parts.deliveries.cluster.list() : parts.deliveries.list()
-      return ok({ deliveries, transfers })
+    handle: async ({ parts, query, caller: { signer } }) => {
+      const { cluster, viewers } = parts.deliveries
+      const transfers = viewers.here({ signer }) === undefined ? await parts.deliveries.transfers() : []
+      if (query.scope === 'node')
+        return ok({ deliveries: parts.deliveries.list().filter(({ id }) => !cluster.isHiddenHere(id, signer)), transfers })
+      await parts.joined()
+      return ok({ deliveries: await cluster.list(signer), transfers, notice: viewers.noticeFor(signer) })
     },
   }),
   route({
@@ -263,10 +266,12 @@ export const ORDER_ROUTES = [
       dest: z.exactOptional(z.string().min(1).max(4096).describe('a destination or the name of a content; its members are then asked')),
       all: z.exactOptional(z.enum(['true', 'false']).describe('list the members, and among them all machines of the inventory')),
     }),
-    responses: { 200: json('The destinations, the same at each node.', destinationList) },
+    responses: { 200: json('The destinations, as far as the caller may see them.', destinationList) },
     errors: ['release-not-found', 'member-unreachable'],
-    handle: async ({ parts, query }) =>
-      ok({ destinations: await parts.deliveries.destinations.list(query.dest, query.all === 'true' ? 'asked' : undefined) }),
+    handle: async ({ parts: { deliveries }, query, caller: { signer } }) => {
+      const destinations = await deliveries.destinations.list(query.dest, query.all === 'true' ? 'asked' : undefined, signer)
+      return ok({ destinations, notice: deliveries.viewers.noticeFor(signer) })
+    },
   }),
   route({
     method: 'GET',
@@ -325,7 +330,7 @@ export const ORDER_ROUTES = [
     async handle(request) {
       refuseIdleFields(request.body)
       const earlier = (): string | undefined => request.parts.deliveries.findGet(request.body.id ?? '')?.info().source
-      request.body.source = await new Names(request.parts.catalog).resolve(request.body.source, earlier)
+      request.body.source = await namesFor(request).resolve(request.body.source, earlier)
       const get = request.parts.deliveries.get(request.body, ageOf(request.raw), request.query.reply !== 'start', request.caller.signer)
       return replyWith(request, get, () => {
         if (get.followers === 0) get.cancel('the client closed the connection')
@@ -378,11 +383,11 @@ export const ORDER_ROUTES = [
 async function allowedSource(request: RouteRequest<ReplyQuery, SendOrder>): Promise<string> {
   const { parts, caller, body } = request
   if (body.source.startsWith(NAME_SOURCE)) mustHaveName(caller, body.source)
-  const source = await new Names(parts.catalog).resolve(body.source, () => earlierSource(request))
+  const source = await namesFor(request).resolve(body.source, () => earlierSource(request))
   if (!isContentId(source)) return source
   return ownContent(request, source).catch(async (error: unknown) => {
     // An order that repeats an earlier one only follows the existing delivery, so it is allowed. This holds even at another node.
-    if ((await parts.deliveries.orders.findSame({ ...body, source })) !== undefined) return source
+    if ((await parts.deliveries.orders.findSame({ ...body, source }, caller.signer)) !== undefined) return source
     if (parts.deliveries.find(body.id ?? '') !== undefined) return source
     throw error
   })
@@ -392,10 +397,14 @@ async function allowedSource(request: RouteRequest<ReplyQuery, SendOrder>): Prom
  * The source of the delivery that has this order's id, at whichever node it was ordered. A command repeats its own id after a restart of
  * the agent. Under an id that the user chose, a name that has moved is another build.
  */
-async function earlierSource({ parts: { deliveries }, body: { id } }: RouteRequest<ReplyQuery, SendOrder>): Promise<string | undefined> {
+async function earlierSource({
+  parts: { deliveries },
+  body: { id },
+  caller,
+}: RouteRequest<ReplyQuery, SendOrder>): Promise<string | undefined> {
   if (id === undefined || !isMadeId(id)) return undefined
   // If no replica answers, the order counts as new, as in `findSame`.
-  return (deliveries.find(id)?.info() ?? (await deliveries.cluster.find(id).catch(() => undefined)))?.source
+  return (await deliveries.cluster.find(id, caller.signer).catch(() => undefined))?.source
 }
 
 /**
@@ -430,11 +439,16 @@ function ageOf({ headers }: IncomingMessage): number {
   return typeof age === 'string' && /^\d{1,9}$/.test(age) ? Number(age) : 0
 }
 
-async function deliveryOf({ parts, path }: RouteRequest<unknown, unknown, 'id'>): Promise<Pick<Delivery, 'info' | 'follow'>> {
+async function deliveryOf({
+  parts,
+  path,
+  caller: { signer },
+}: RouteRequest<unknown, unknown, 'id'>): Promise<Pick<Delivery, 'info' | 'follow'>> {
   const { deliveries } = parts
   const id = path.id
   if (deliveries.find(id) === undefined) await parts.joined()
-  return deliveries.find(id) ?? deliveries.cluster.watch(await deliveries.cluster.show(id))
+  const here = deliveries.cluster.isHiddenHere(id, signer) ? undefined : deliveries.find(id)
+  return here ?? deliveries.cluster.watch(await deliveries.cluster.show(id, signer), signer)
 }
 
 async function steer({ parts, path, caller }: RouteRequest<unknown, unknown, 'id'>, command: Command): Promise<RouteReply> {

@@ -7,6 +7,7 @@ import { findPath } from '../../../deliveries/orders/uploading/found-path.ts'
 import type { PathFacts } from '../../../deliveries/orders/uploading/upload-info.ts'
 import type { UploadBody } from '../../../deliveries/orders/uploading/uploads.ts'
 import { readBody } from '../../../base/serving/request-body.ts'
+import { contentsOf } from '../content-rights.ts'
 import { DONE, json, ok, routesOf } from '../route.ts'
 import { pathFacts, pathQuestion, uploadInfo, uploadRequest } from '../../../deliveries/orders/uploading/upload-info.ts'
 import { done } from '../schemas/schemas.ts'
@@ -43,12 +44,13 @@ export const UPLOAD_ROUTES = [
     operationId: 'putUploadManifest',
     summary: 'Give the manifest of an upload',
     description:
-      'The agent reserves room, and gathers the chunks that the cluster has. It answers with the plan, or after 10 s without it.',
+      'The agent reserves room, and gathers the chunks that the cluster has; for a limited token, those that it has brought. It answers with the plan, or after 10 s without it.',
     ...ONE,
     ...BYTES,
     responses: { 200: json('The upload.', uploadInfo) },
     errors: [...LOST, ...NO_ROOM],
-    handle: async ({ parts, path, caller, raw }) => ok(await (await parts.uploads()).setManifest(path.id, caller.signer, bodyOf(raw))),
+    handle: async ({ parts, path, caller, raw }) =>
+      ok(await (await parts.uploads()).setManifest(path.id, caller.signer, bodyOf(raw), await contentsOf({ parts, caller }))),
   }),
   route({
     method: 'GET',

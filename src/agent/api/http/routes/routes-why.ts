@@ -26,6 +26,6 @@ export const WHY_ROUTES = [
     }),
     responses: { 200: json('The verdict.', whyReport) },
     errors: ['subject-not-found', 'member-unreachable'],
-    handle: async ({ parts, query }) => ok(await parts.why.explain(query)),
+    handle: async ({ parts, query, caller }) => ok(await parts.why.explain(query, caller.signer)),
   }),
 ]

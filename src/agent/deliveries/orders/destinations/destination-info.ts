@@ -55,4 +55,5 @@ const destinationInfo = answer('Destination', 'A destination of releases.', {
 
 export const destinationList = answer('DestinationList', 'Destinations of releases.', {
   destinations: z.array(destinationInfo),
+  notice: optional(text.describe('a sentence for a person, if the caller does not see all releases')),
 })

@@ -1,4 +1,7 @@
-/** The destinations of releases in the cluster: their histories, and the release that each member runs. docs/specs/18-releases.md §3. */
+/**
+ * The destinations of releases in the cluster: their histories, and the release that each member runs. docs/specs/18-releases.md §3.
+ * A method's `signer` is the token that it asks for, and decides what is seen (sight/viewers.ts).
+ */
 import { posix } from 'node:path'
 import { desiredOf, historyOf, nextRank, stepsOf } from '../../../../core/delivery/destination/release-history.ts'
 import { groupOf } from '../../../../core/delivery/destination/undo-plan.ts'
@@ -12,10 +15,14 @@ import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
+import type { OrderSigner } from '../../../security/access/api-access.ts'
+import type { TokenShown } from '../../../cluster/calls/call-fields.ts'
+import type { SeenOrder } from '../failover/lookup.ts'
+import type { Viewer, Viewers } from '../sight/viewers.ts'
 import { RELEASE_IN_USE } from '../delivery-messages.ts'
 import type { ReleaseInUse } from '../delivery-messages.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
+import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { archivedOf, destOf, isRelease, laterOf } from './archived-release.ts'
 import type { ArchivedRelease, History } from './archived-release.ts'
 import type { DestinationInfo, MemberRelease } from './destination-info.ts'
@@ -30,18 +37,26 @@ interface Parts {
   readonly closing: AbortSignal
   readonly archive: ReleaseArchive
   readonly inventory: Inventory
+  readonly viewers: Viewers
   readonly isSecured: boolean
   readonly isTemporary?: boolean | undefined
   /** This node's root for relative destinations. The other members are assumed to have the same one. */
   readonly destRoot: string
   /** The deliveries of the cluster that its replicas still have. Errors: member-unreachable. */
-  readonly orders: () => Promise<ShownOrder[]>
+  readonly orders: (signer: OrderSigner | undefined) => Promise<SeenOrder[]>
   /** Errors: member-unreachable. */
-  readonly lapsed: () => Promise<LapsedOrder[]>
+  readonly lapsed: (signer: OrderSigner | undefined) => Promise<LapsedOrder[]>
   readonly inUseHere: (params: { dest: string }) => Promise<ReleaseInUse>
 }
 
 export type NewRelease = Pick<OrderRecord, 'dest' | 'name' | 'selector' | 'steps'>
+
+/** The asker of a list, and the fields by which calls show its token. */
+interface Asking {
+  readonly viewer: Viewer | undefined
+  readonly shown: TokenShown
+  readonly lapses: ReadonlyMap<string, string>
+}
 
 interface Fleet {
   readonly machines: readonly InventoryMachine[]
@@ -66,19 +81,19 @@ export class Destinations {
   }
 
   /** The lowest rank that a new release may have. Never rejects. */
-  async leastRank(order: NewRelease): Promise<number> {
+  async leastRank(order: NewRelease, signer: OrderSigner | undefined): Promise<number> {
     const { archive, ledger } = this.#parts
     const dest = destOf(order)
     const own = [...ledger.orders.values()].filter((one) => isRelease(one) && destOf(one) === dest)
-    return nextRank([...(await archive.quickly(dest)), ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))])
+    return nextRank([...(await archive.quickly(dest, this.#shown(signer))), ...own.map(({ createdAt, rank = createdAt }) => ({ rank }))])
   }
 
   /** The history of one destination, however its releases have spelled it. It is far cheaper than `find`. Never rejects. */
-  async recent(dest: string): Promise<History> {
+  async recent(dest: string, signer: OrderSigner | undefined): Promise<History> {
     const { archive, destRoot } = this.#parts
     const place = this.placeOf(dest)
     const spellings = isWithin(destRoot, place) ? [place, posix.relative(destRoot, place) || '.'] : [place]
-    const archived = (await Promise.all(spellings.map((one) => archive.quickly(one, RECENT_READ_MS)))).flat()
+    const archived = (await Promise.all(spellings.map((one) => archive.quickly(one, this.#shown(signer), RECENT_READ_MS)))).flat()
     const own = this.ownReleases((order) => this.placeOf(destOf(order)) === place)
     return historyOf(new Map([...archived, ...own].map((entry) => [entry.id, entry])).values())
   }
@@ -90,8 +105,8 @@ export class Destinations {
   }
 
   /** Whether an undo has taken a release back. Errors: member-unreachable. */
-  async isUndone(id: string): Promise<boolean> {
-    const [history = []] = await this.find(id)
+  async isUndone(id: string, signer: OrderSigner | undefined): Promise<boolean> {
+    const [history = []] = await this.find(id, signer)
     const entry = history.find((one) => one.id === id)
     return entry !== undefined && !stepsOf(groupOf(history, entry.selector, this.membersOf())).some((step) => step.includes(entry))
   }
@@ -100,8 +115,8 @@ export class Destinations {
    * Finds the histories that `text` refers to. It may be the id of a delivery, a destination, or the name of a content or of a
    * destination's folder. Without a text, all histories are returned. Errors: member-unreachable.
    */
-  async find(text?: string): Promise<History[]> {
-    const { all, unproven } = await this.#histories()
+  async find(text?: string, signer?: OrderSigner): Promise<History[]> {
+    const { all, unproven } = await this.#histories(signer)
     if (text === undefined) return all
     const tests: ((entry: ArchivedRelease) => boolean)[] = [
       ({ id }) => id === text,
@@ -118,15 +133,28 @@ export class Destinations {
    * every destination, and all machines of the inventory. `reported` asks nobody, and takes each member's last report.
    * Errors: release-not-found, member-unreachable.
    */
-  async list(text?: string, whole?: 'asked' | 'reported'): Promise<DestinationInfo[]> {
-    const found = await this.find(text)
+  async list(text?: string, whole?: 'asked' | 'reported', signer?: OrderSigner): Promise<DestinationInfo[]> {
+    const { calls, viewers } = this.#parts
+    const found = await this.find(text, signer)
     if (text !== undefined && found.length === 0) throw fail('release-not-found', { what: `to ${text}` })
     const isAnyStanding = found.some((history) => history.some(({ isStanding }) => isStanding))
-    const lapses = new Map((isAnyStanding ? await this.#parts.lapsed() : []).map(({ id, lapse }) => [id, lapse]))
-    const fleet = whole && { machines: await this.#parts.inventory.machines(), isAsked: whole === 'asked' }
+    const lapses = new Map((isAnyStanding ? await this.#parts.lapsed(signer) : []).map(({ id, lapse }) => [id, lapse]))
+    const fleet = whole && { machines: await this.machines(signer), isAsked: whole === 'asked' }
+    const viewer = viewers.seesAll(signer) ? undefined : (viewers.here({ signer }) ?? { member: { name: calls.selfName } })
+    const asking = { viewer, shown: this.#shown(signer), lapses }
     const described = []
-    for (const history of found) described.push(await this.#describe(history, (text ?? whole) !== undefined, lapses, fleet))
+    for (const history of found) described.push(await this.#describe(history, (text ?? whole) !== undefined, asking, fleet))
     return described
+  }
+
+  /** The machines of the inventory, each with those of its releases that the asker sees. Errors: member-unreachable. */
+  async machines(signer?: OrderSigner): Promise<InventoryMachine[]> {
+    const { inventory, viewers } = this.#parts
+    const viewer = viewers.here({ signer })
+    return (await inventory.machines(this.#shown(signer))).map(({ releases = {}, ...machine }) => {
+      const seen = Object.entries(releases).filter(([dest]) => viewers.seesInUse(viewer, machine.name, dest))
+      return seen.length === 0 ? machine : { ...machine, releases: Object.fromEntries(seen) }
+    })
   }
 
   /** The absolute path that a destination's text names. */
@@ -155,14 +183,20 @@ export class Destinations {
     }
   }
 
+  #shown(signer: OrderSigner | undefined): TokenShown {
+    return this.#parts.viewers.shown({ signer, isForOrder: true })
+  }
+
   /**
    * Merges the archive with the cluster's deliveries. The deliveries are read second, so if the archive shows a release as running and they
    * lack it, it is gone for good. In a secured cluster, a delivery of another node is `unproven` until the archive has checked its
    * signature.
    */
-  async #histories(): Promise<{ all: History[]; unproven: ArchivedRelease[] }> {
-    const { archive, orders, isSecured } = this.#parts
-    const archived = await archive.all()
+  async #histories(signer: OrderSigner | undefined): Promise<{ all: History[]; unproven: ArchivedRelease[] }> {
+    const { archive, orders, isSecured, viewers } = this.#parts
+    const viewer = viewers.here({ signer })
+    const isSeen = (entry: ArchivedRelease): boolean => viewers.seesRelease(viewer, entry)
+    const archived = await archive.all(this.#shown(signer))
     const gone = (entry: ArchivedRelease): ArchivedRelease => ({
       ...entry,
       isStanding: false,
@@ -171,20 +205,26 @@ export class Destinations {
     const live = new Map(this.ownReleases().map((entry) => [entry.id, entry]))
     const proven = new Map([...archived, ...live.values()].map((entry) => [keyOf(entry), entry]))
     const unproven: ArchivedRelease[] = []
-    for (const entry of (await orders()).filter(isRelease).map(archivedOf)) {
+    for (const order of (await orders(signer)).filter(isRelease)) {
+      const told = archivedOf(order)
+      // The verdict needs all receipts, so an asker that sees only its own takes the archive's entry.
+      const entry = order.isPartial === true ? (proven.get(keyOf(told)) ?? told) : told
       // A shown order has no signature, so its holder is taken from the proven entry.
       const { holder } = proven.get(keyOf(entry)) ?? {}
       if (isSecured && !proven.has(keyOf(entry))) unproven.push(entry)
       else live.set(entry.id, { ...laterOf(live.get(entry.id) ?? entry, entry), ...(holder !== undefined && { holder }) })
     }
     const places = new Map<string, ArchivedRelease[]>()
-    for (const entry of [...archived.filter(({ id }) => !live.has(id)).map(gone), ...live.values()])
+    for (const entry of [...archived.filter(({ id }) => !live.has(id)).map(gone), ...live.values()].filter(isSeen))
       places.set(this.placeOf(entry.dest), [...(places.get(this.placeOf(entry.dest)) ?? []), entry])
-    return { all: [...places].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => historyOf(entries)), unproven }
+    return {
+      all: [...places].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, entries]) => historyOf(entries)),
+      unproven: unproven.filter(isSeen),
+    }
   }
 
-  async #describe(history: History, hasMembers: boolean, lapses: ReadonlyMap<string, string>, fleet?: Fleet): Promise<DestinationInfo> {
-    const { calls } = this.#parts
+  async #describe(history: History, hasMembers: boolean, { viewer, shown, lapses }: Asking, fleet?: Fleet): Promise<DestinationInfo> {
+    const { calls, viewers } = this.#parts
     const membersOf = this.membersOf(fleet?.machines, true)
     const machines = new Map(fleet?.machines.map((machine) => [machine.name, machine]))
     const { dest } = history.at(-1)!
@@ -199,25 +239,27 @@ export class Destinations {
     const releases = releasesOf(history, wanted, membersOf, lapses)
     if (!hasMembers) return { dest, releases }
     const members: MemberRelease[] = []
-    await forEachOf([...desired], CALLS_AT_ONCE, async ([name, entry]) => {
+    const isOrderer = viewer?.member !== undefined && history.some(({ origin }) => origin === calls.selfName)
+    const seen = [...desired].filter(([name]) => isOrderer || viewers.seesInUse(viewer, name, dest))
+    await forEachOf(seen, CALLS_AT_ONCE, async ([name, entry]) => {
       const machine = machines.get(name)
       const isAsked = machine === undefined || (fleet!.isAsked && machine.status === 'alive')
-      const answer = isAsked ? await this.#ask(calls.member(name)!, entry?.dest ?? dest, entry?.contentId) : undefined
+      const answer = isAsked ? await this.#ask(calls.member(name)!, { dest: entry?.dest ?? dest, ...shown }, entry?.contentId) : undefined
       members.push(machine === undefined ? answer! : withLastReport(machine, answer, entry ?? { dest }, calls))
     })
     return { dest, releases, members: members.toSorted((a, b) => (a.name < b.name ? -1 : 1)) }
   }
 
-  async #ask(member: Member, dest: string, desiredContentId: string | undefined): Promise<MemberRelease> {
+  async #ask(member: Member, question: { dest: string } & TokenShown, desiredContentId: string | undefined): Promise<MemberRelease> {
     const { calls, inUseHere, closing: signal } = this.#parts
     const about = { name: member.name, ...(desiredContentId !== undefined && { desiredContentId }) }
     if (!isLive(member))
       return { ...about, state: 'unknown', reason: member.loss?.message ?? (member.isStopped === true ? 'it is stopped' : 'it is down') }
     try {
       const inUse = await (member.name === calls.selfName
-        ? inUseHere({ dest })
+        ? inUseHere(question)
         : calls
-            .call(member, RELEASE_IN_USE, { dest }, { timeoutMs: CALL_TIMEOUT_MS, signal })
+            .call(member, RELEASE_IN_USE, question, { timeoutMs: CALL_TIMEOUT_MS, signal })
             .catch(ifTooOld(RELEASE_IN_USE, () => undefined)))
       if (inUse === undefined) return { ...about, state: 'unknown', reason: 'its agent is too old to tell' }
       const isDesired = inUse.contentId !== undefined && inUse.contentId === desiredContentId

@@ -9,6 +9,7 @@ import { plainName } from '../../../../outputs/plain-name.ts'
 import { fail } from '../../../base/errors.ts'
 import { isLive, type Calls } from '../../../cluster/calls/member-calls.ts'
 import { noLiveMember, parseSelector } from '../../../cluster/membership/selector.ts'
+import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import type { SendOrder } from '../order-requests.ts'
@@ -23,6 +24,7 @@ interface Parts {
   readonly calls: Calls
   readonly cluster: ClusterDeliveries
   readonly destinations: Destinations
+  readonly signer: OrderSigner | undefined
 }
 
 export interface Inheritance {
@@ -44,7 +46,7 @@ export async function inherit(parts: Parts, given: SendOrder, name: string): Pro
   // Over ssh no order stands, and the command has completed its order from the hosts' own histories.
   if (destinations.isTemporary || given.asProgram !== undefined) return { order: given, standingOf: () => ({ fields: {}, ending: [] }) }
   parseSelector(given.selector)
-  const asking = cluster.runningOrders(given.release === true)
+  const asking = cluster.runningOrders(given.release === true, parts.signer)
   const order = given.release === true ? await withStepsOfHistory(parts, given, name, asking) : given
   const standing = (await asking).filter((one) => one.standing !== undefined && one.steps?.program === undefined)
   const standingOf: Inheritance['standingOf'] = (record) => {
@@ -79,14 +81,14 @@ export async function inherit(parts: Parts, given: SendOrder, name: string): Pro
 }
 
 async function withStepsOfHistory(
-  { destinations }: Parts,
+  { destinations, signer }: Parts,
   order: SendOrder,
   name: string,
   asking: Promise<ShownOrder[]>,
 ): Promise<SendOrder> {
   const dest = destOf({ dest: orderedDest(order), name })
-  const reading = hasSlash(order) ? destinations.recent(posix.join(dest, plainName(name))) : []
-  const [archived, inside, running] = await Promise.all([destinations.recent(dest), reading, asking])
+  const reading = hasSlash(order) ? destinations.recent(posix.join(dest, plainName(name)), signer) : []
+  const [archived, inside, running] = await Promise.all([destinations.recent(dest, signer), reading, asking])
   if (hasSlash(order)) checkSlashByHistory(dest, name, archived, inside)
   // The archive does not count the receipts of a running release. One that has paused at its first member is nobody's release.
   const untried = new Set(running.filter((one) => one.standing !== 'through' && archivedOf(one).doneCount === 0).map(({ id }) => id))

@@ -13,6 +13,7 @@ import { historyOf } from '../../../../core/delivery/destination/release-history
 import { isWithin } from '../../../../outputs/disk/directory.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 import { remember } from '../../../base/remember.ts'
+import type { TokenShown } from '../../../cluster/calls/call-fields.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls, ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
@@ -71,18 +72,18 @@ export class ReleaseArchive {
   }
 
   /** The entries of all destinations. Never rejects. */
-  async all(): Promise<ArchivedRelease[]> {
-    const { subjects } = await this.#parts.records.list('destination')
+  async all(shown: TokenShown): Promise<ArchivedRelease[]> {
+    const { subjects } = await this.#parts.records.list('destination', shown)
     return [...subjects.values()].flatMap((subject) => entriesIn(subject)).concat(this.#parts.earlier?.() ?? [])
   }
 
   /** The entries of one destination, from the first replica that answers. Never rejects. */
-  async quickly(dest: string, withinMs: number = QUICK_READ_MS): Promise<ArchivedRelease[]> {
+  async quickly(dest: string, shown: TokenShown, withinMs: number = QUICK_READ_MS): Promise<ArchivedRelease[]> {
     const { records } = this.#parts
     const subject = subjectOf(dest)
     const reach: Reach = { isEnough: (names) => names.some((name) => records.replicas.isReplica(name, subject)), withinMs }
     const earlier = this.#parts.earlier?.().filter((entry) => entry.dest === dest) ?? []
-    return entriesIn((await records.read(subject, reach)).records).concat(earlier)
+    return entriesIn((await records.read(subject, reach, shown)).records).concat(earlier)
   }
 
   #changed(subject: string): void {

@@ -47,7 +47,7 @@ export async function prepareUndo(
   { signer, signal }: { signer: OrderSigner | undefined; signal: AbortSignal },
 ): Promise<{ record: Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> & { source: { kind: 'id' } }; supply: Supply }> {
   const { calls, cluster, guard } = parts
-  const plan = await planOf(parts, text, order)
+  const plan = await planOf(parts, text, order, signer)
   const { selector, undone, target, overruled } = plan
   const { steps: _steps, leftOut, ...settings } = { ...(target ?? undone).settings, leftOut: undone.settings.leftOut }
   const course = courseOf(plan, order)
@@ -79,12 +79,17 @@ export async function prepareUndo(
   return { record, supply }
 }
 
-async function planOf({ cluster, destinations }: UndoParts, text: string, { toRelease, selector }: UndoOrder): Promise<Planned> {
+async function planOf(
+  { cluster, destinations }: UndoParts,
+  text: string,
+  { toRelease, selector }: UndoOrder,
+  signer: OrderSigner | undefined,
+): Promise<Planned> {
   if (selector !== undefined) parseSelector(selector)
-  const found = await destinations.find(text)
+  const found = await destinations.find(text, signer)
   const [history] = found
   if (history === undefined) {
-    const { upgradesTo } = await cluster.show(text)
+    const { upgradesTo } = await cluster.show(text, signer)
     const way = upgradesTo === undefined ? 'Send the earlier version.' : 'Run polycast upgrade --downgrade with the earlier executable.'
     throw fail('usage', { reason: `${text} is not a release, so its members have nothing to go back to. ${way}` })
   }

@@ -1,4 +1,7 @@
-/** The deliveries of the whole cluster, as any node shows and steers them. It joins the parts of this folder. */
+/**
+ * The deliveries of the whole cluster, as any node shows and steers them. It joins the parts of this folder. A method's `signer` is the
+ * token that it asks for, and decides what is seen (sight/viewers.ts).
+ */
 import { rankOf } from '../../../../core/delivery/order.ts'
 import type { Command } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
@@ -17,12 +20,14 @@ import { NODE_API } from './failover-messages.ts'
 import type { ApiPlace, Listed } from './failover-messages.ts'
 import { LeadershipDriver } from './leadership-driver.ts'
 import type { LeadershipParts } from './leadership-driver.ts'
-import { Lookup } from './lookup.ts'
+import { Lookup, type SeenOrder } from './lookup.ts'
 import { subjectOf } from './order-records.ts'
 import { Listing } from './delivery-listing.ts'
+import type { Viewers } from '../sight/viewers.ts'
 import { WatchedDelivery } from './watched-delivery.ts'
 
 interface Parts extends LeadershipParts {
+  readonly viewers: Viewers
   /** Where this node's HTTP API listens. */
   readonly apiPlace?: (() => ApiPlace) | undefined
 }
@@ -52,26 +57,58 @@ export class ClusterDeliveries {
   }
 
   /** Oldest first. Errors: member-unreachable. */
-  async list(): Promise<DeliveryInfo[]> {
-    const listed = await this.#lookup.list()
-    return [...this.#unlisted(listed).flatMap(({ id }) => this.#here(id) ?? []), ...listed].toSorted((a, b) => a.createdAt - b.createdAt)
+  async list(signer?: OrderSigner): Promise<DeliveryInfo[]> {
+    const listed = await this.#lookup.list({ signer })
+    return [...this.#unlisted(listed, signer).flatMap(({ id }) => this.#here(id) ?? []), ...listed].toSorted(
+      (a, b) => a.createdAt - b.createdAt,
+    )
   }
 
   /** The orders of `list`. Errors: member-unreachable. */
-  orders(): Promise<ShownOrder[]> {
-    return this.#lookup.orders()
+  orders(signer?: OrderSigner): Promise<SeenOrder[]> {
+    return this.#lookup.orders({ signer })
+  }
+
+  /** As `orders`, with the outlines of those that a new order of the signer may meet. They must not be shown. */
+  ordersToMeet(signer: OrderSigner | undefined): Promise<SeenOrder[]> {
+    return this.#lookup.orders({ signer, isForOrder: true })
   }
 
   /** The ids and stamps of the deliveries of `list`, which are far cheaper to get than their members. Errors: member-unreachable. */
-  async index(): Promise<Pick<Listed, 'id' | 'isRunning' | 'orderStamp' | 'stamp'>[]> {
-    const listed = await this.#lookup.index()
-    const alone = this.#unlisted(listed).map(({ id, ended, createdAt }) => ({ id, isRunning: !ended, orderStamp: createdAt, stamp: 0 }))
+  async index(signer?: OrderSigner): Promise<Pick<Listed, 'id' | 'isRunning' | 'orderStamp' | 'stamp'>[]> {
+    const listed = await this.#lookup.index({ signer })
+    const alone = this.#unlisted(listed, signer).map(({ id, ended, createdAt }) => ({
+      id,
+      isRunning: !ended,
+      orderStamp: createdAt,
+      stamp: 0,
+    }))
     return [...alone, ...listed]
   }
 
   /** Errors: member-unreachable. */
-  async find(id: string): Promise<DeliveryInfo | undefined> {
-    const info = this.#here(id) ?? (await this.#lookup.show(id))
+  async find(id: string, signer?: OrderSigner): Promise<DeliveryInfo | undefined> {
+    const found = await this.#find(id, signer)
+    return found === 'hidden' ? undefined : found
+  }
+
+  /** Finds the delivery that has the id of a new order. If no replica answers, the id counts as free. Errors: bad-request. */
+  async findById(id: string, signer: OrderSigner | undefined): Promise<DeliveryInfo | undefined> {
+    const found = await this.#find(id, signer).catch(() => undefined)
+    if (found === 'hidden') throw idTaken(id)
+    return found
+  }
+
+  /** Whether this node's ledger has an order of this id that a token may not see. */
+  isHiddenHere(id: string, signer: OrderSigner | undefined): boolean {
+    const { ledger, viewers } = this.#parts
+    const order = ledger.orders.get(id)
+    return order !== undefined && viewers.sightOf(viewers.here({ signer }), order, () => false) === 'none'
+  }
+
+  async #find(id: string, signer: OrderSigner | undefined): Promise<DeliveryInfo | 'hidden' | undefined> {
+    const info = this.isHiddenHere(id, signer) ? 'hidden' : (this.#here(id) ?? (await this.#lookup.show(id, { signer })))
+    if (info === 'hidden') return info
     const own = this.#parts.ledger.orders.get(id)
     const isUndecided = own !== undefined && own.ended === undefined && isOwn(own, this.#parts.calls.selfName)
     // When a standby has ended a delivery, its origin may still take the order back and try again. Until the origin has decided, it shows
@@ -80,21 +117,21 @@ export class ClusterDeliveries {
   }
 
   /** Errors: delivery-not-found, member-unreachable. */
-  async show(id: string): Promise<DeliveryInfo> {
-    const info = await this.find(id)
+  async show(id: string, signer?: OrderSigner): Promise<DeliveryInfo> {
+    const info = await this.find(id, signer)
     if (info === undefined) throw fail('delivery-not-found', { id })
     return info
   }
 
   /** Follows a delivery from the state `info` on, at whichever node drives it. */
-  watch(info: DeliveryInfo): WatchedDelivery {
-    return new WatchedDelivery({ ...this.#parts, here: (id) => this.#here(id), show: (id) => this.find(id) }, info)
+  watch(info: DeliveryInfo, signer?: OrderSigner): WatchedDelivery {
+    return new WatchedDelivery({ ...this.#parts, here: (id) => this.#here(id), show: (id) => this.find(id, signer) }, info)
   }
 
   /** Gives a command, and returns the delivery's state afterwards. Errors: as `LeadershipDriver.command`. */
   async command(id: string, command: Command, signer?: OrderSigner): Promise<DeliveryInfo> {
     await this.leadership.command(id, command, signer)
-    return this.show(id)
+    return this.show(id, signer)
   }
 
   /** Whether another node drives a delivery, or will. Never rejects. */
@@ -107,9 +144,10 @@ export class ClusterDeliveries {
   }
 
   /** The standing orders, and `withReleases` the running releases; oldest first. Version 0.6.0 adds its other running orders. */
-  async runningOrders(withReleases: boolean): Promise<ShownOrder[]> {
+  async runningOrders(withReleases: boolean, signer?: OrderSigner): Promise<ShownOrder[]> {
     // If no replica answers, none are found. A new order itself then reports that it has no copy.
-    const found = await this.#lookup.orders({ isRunningOnly: true, only: withReleases ? 'releases' : 'standing' }).catch(() => [])
+    const only = withReleases ? 'releases' : 'standing'
+    const found = await this.#lookup.orders({ isRunningOnly: true, only, signer, isForOrder: true }).catch(() => [])
     // A replica that has missed the end of an order still lists it.
     return found.filter(({ ended }) => ended === undefined)
   }
@@ -118,8 +156,8 @@ export class ClusterDeliveries {
    * The older standing orders for none but this order's members that write only to its places, or bring only images that it brings too.
    * A newer order may have been recorded first, if its source was quicker to open.
    */
-  async standingLike(order: OrderRecord): Promise<string[]> {
-    const running = await this.runningOrders(false)
+  async standingLike(order: OrderRecord, signer?: OrderSigner): Promise<string[]> {
+    const running = await this.runningOrders(false, signer)
     const members = [this.#parts.calls.self, ...this.#parts.calls.others()]
     const images = order.steps?.images?.map((image) => image.name)
     const placed = { ...order, path: wantedPath(order) }
@@ -137,13 +175,13 @@ export class ClusterDeliveries {
   }
 
   /** Errors: member-unreachable. */
-  async standing(): Promise<DeliveryInfo[]> {
-    return (await this.#lookup.list({ isRunningOnly: true })).filter(({ isStanding }) => isStanding)
+  async standing(signer?: OrderSigner): Promise<DeliveryInfo[]> {
+    return (await this.#lookup.list({ isRunningOnly: true, signer })).filter(({ isStanding }) => isStanding)
   }
 
   /** The standing orders that later members do not get. Errors: member-unreachable. */
-  async lapsed(): Promise<LapsedOrder[]> {
-    const running = await this.#lookup.list({ isRunningOnly: true })
+  async lapsed(signer?: OrderSigner): Promise<LapsedOrder[]> {
+    const running = await this.#lookup.list({ isRunningOnly: true, signer })
     return running.flatMap(({ id, name, selector, dest, lapse }) => (lapse === undefined ? [] : { id, name, selector, dest, lapse }))
   }
 
@@ -174,9 +212,11 @@ export class ClusterDeliveries {
   }
 
   /** This node's orders without copies, such as dry runs and those of version 0.1. */
-  #unlisted(listed: readonly { id: string }[]): OrderRecord[] {
+  #unlisted(listed: readonly { id: string }[], signer: OrderSigner | undefined): OrderRecord[] {
     const ids = new Set(listed.map(({ id }) => id))
-    return [...this.#parts.ledger.orders.values()].filter(({ id, lead }) => lead === undefined && !ids.has(id))
+    return [...this.#parts.ledger.orders.values()].filter(
+      ({ id, lead }) => lead === undefined && !ids.has(id) && !this.isHiddenHere(id, signer),
+    )
   }
 
   /** A delivery that this node drives, or knows the end of. */
@@ -184,6 +224,11 @@ export class ClusterDeliveries {
     const order = this.#parts.ledger.orders.get(id)
     return this.#parts.running(id)?.info() ?? (order?.ended === undefined ? undefined : infoOf(order))
   }
+}
+
+/** The refusal of an order whose id belongs to a delivery that its giver may not see. */
+export function idTaken(id: string): Error {
+  return fail('bad-request', { reason: `the id ${id} belongs to another delivery` })
 }
 
 /** Whether a delivery has ended without members that its origin would try again (`reopened` in leadership/inherit.ts). */

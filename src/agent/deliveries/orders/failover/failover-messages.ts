@@ -1,6 +1,6 @@
 /** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
 import { z } from 'zod'
-import { bytes, nodeName, nothing, sentence, time } from '../../../cluster/calls/call-fields.ts'
+import { bytes, errorBody, nodeName, nothing, sentence, time, tokenShown } from '../../../cluster/calls/call-fields.ts'
 import { deliveryId, orderSignature } from '../delivery-messages.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
 import { shownOrder } from '../ledger/order-fields.ts'
@@ -8,6 +8,9 @@ import { deliveryMember } from '../receipt-fields.ts'
 import { yieldingMembers } from '../yielding-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../../base/inferred.ts'
+
+/** The fields that say on whose behalf a node asks (sight/viewers.ts). Version 0.6.0 ignores them. */
+const asker = { ...tokenShown, isForOrder: z.exactOptional(z.literal(true)) }
 
 /** How new one node's copy of a delivery is. */
 export type Listed = Inferred<typeof listed>
@@ -24,7 +27,7 @@ const listed = z.object({
 
 /** `deliveries.show`: returns as many of these deliveries as fit into an answer. The first one's members up to `after` are left out. */
 export type ShowParams = Inferred<typeof showParams>
-const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName) })
+const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName), ...asker })
 
 /** A delivery as one node knows it. */
 export type Shown = Omit<Inferred<typeof shown>, 'order'> & { readonly order: Omit<ShownOrder, 'members'> }
@@ -37,6 +40,13 @@ const shown = z.object({
   yielding: z.exactOptional(yieldingMembers),
   /** Earlier versions leave it out. */
   validity: z.exactOptional(z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })),
+  /** Set if `members` lacks the receipts from which the state follows. */
+  outcome: z.exactOptional(
+    z.object({
+      state: z.enum(['running', 'paused', 'standing', 'done', 'partial', 'failed', 'cancelled']),
+      error: z.exactOptional(errorBody),
+    }),
+  ),
 })
 
 export interface ShowResult {
@@ -71,6 +81,7 @@ const indexParams = z.object({
   id: z.exactOptional(deliveryId),
   /** Lists only the standing orders, and with `releases` also the running releases. Version 0.6.0 ignores it. */
   only: z.exactOptional(z.enum(['standing', 'releases'])),
+  ...asker,
 })
 
 const idParams = z.object({ id: deliveryId })
@@ -81,7 +92,10 @@ export const DELIVERY_DRIVES = nodeCall(
   z.object({ id: deliveryId, isBelowFloor: z.exactOptional(z.boolean()) }),
   z.object({ drives: z.boolean() }),
 )
-/** The running and the last deliveries of which the called node has a copy; with `id` that one alone. */
+/**
+ * The running and the last deliveries of which the called node has a copy, as far as the caller sees them. With `id` it is that one alone,
+ * whoever asks: a member must learn that an id is taken, and which node obeys a command for it.
+ */
 export const DELIVERIES_INDEX = nodeCall('deliveries.index', indexParams, z.array(listed))
 export const DELIVERIES_SHOW = nodeCall('deliveries.show', showParams, showResult)
 export const DELIVERY_COMMAND = nodeCall('delivery.command', commandParams, nothing)

@@ -1,5 +1,5 @@
 /**
- * Finds deliveries anywhere in the cluster, so that every node gives the same answer. docs/specs/17-records.md §8.
+ * Finds deliveries anywhere in the cluster, as far as the asker may see them (sight/viewers.ts). docs/specs/17-records.md §8.
  *
  * The replicas say which copies they have. An ended delivery is read from the newest copy. A running one is read from its coordinator,
  * which alone knows the progress; without a coordinator the copy will do.
@@ -19,15 +19,20 @@ import { subjectOf } from './order-records.ts'
 import { latest } from './delivery-listing.ts'
 import type { Listing } from './delivery-listing.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
+import type { Asker, Viewers } from '../sight/viewers.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'records' | 'closing'> {
   readonly listing: Listing
+  readonly viewers: Viewers
 }
 
-interface ListOptions {
+interface ListOptions extends Asker {
   readonly isRunningOnly?: boolean
   readonly only?: IndexParams['only']
 }
+
+/** An order with its receipts. `isPartial`: the asker sees only its own. */
+export type SeenOrder = ShownOrder & { readonly isPartial?: true }
 
 /** The newest copy of a delivery, and the nodes that have one: the best first. */
 export interface Found extends Listed {
@@ -49,33 +54,36 @@ export class Lookup {
 
   /** The running deliveries of the cluster, and the last ones that have ended. Errors: member-unreachable, where no replica answers. */
   async list(options: ListOptions = {}): Promise<DeliveryInfo[]> {
-    return (await this.#read(await this.index(options))).map(infoOfShown)
+    return (await this.#read(await this.index(options), options)).map(infoOfShown)
   }
 
   /** The orders of `list`, with their receipts. Errors: as `list`. */
-  async orders(options: ListOptions = {}): Promise<ShownOrder[]> {
-    return (await this.#read(await this.index(options))).map(orderOfShown)
+  async orders(options: ListOptions = {}): Promise<SeenOrder[]> {
+    return (await this.#read(await this.index(options), options)).map(orderOfShown)
   }
 
   /** The deliveries of `list`, without reading them. Errors: as `list`. */
-  async index({ isRunningOnly = false, only }: ListOptions = {}): Promise<Found[]> {
-    return latest(await this.#index(only === undefined ? {} : { only })).filter(({ isRunning }) => isRunning || !isRunningOnly)
+  async index({ isRunningOnly = false, only, ...asker }: ListOptions = {}): Promise<Found[]> {
+    return latest(await this.#index(only === undefined ? {} : { only }, asker)).filter(({ isRunning }) => isRunning || !isRunningOnly)
   }
 
-  /** Errors: as `list`. */
+  /** Finds a delivery even if the asker may not see it. Errors: as `list`. */
   async find(id: string): Promise<Found | undefined> {
-    return (await this.#index({ id })).find((found) => found.id === id)
+    return (await this.#index({ id }, {})).find((found) => found.id === id)
   }
 
-  /** Errors: as `list`. */
-  async show(id: string): Promise<DeliveryInfo | undefined> {
+  /** `hidden`: the delivery exists, and the asker may not see it. Errors: as `list`. */
+  async show(id: string, asker: Asker): Promise<DeliveryInfo | 'hidden' | undefined> {
     const found = await this.find(id)
-    return found && (await this.#read([found])).map(infoOfShown)[0]
+    if (found === undefined) return undefined
+    const [shown] = await this.#read([found], asker)
+    return shown === undefined ? (this.#parts.viewers.seesAll(asker.signer) ? undefined : 'hidden') : infoOfShown(shown)
   }
 
-  async #index(params: IndexParams): Promise<Found[]> {
-    const { id } = params
-    const { calls, clock, records, listing } = this.#parts
+  async #index(question: IndexParams, asker: Asker): Promise<Found[]> {
+    const { id } = question
+    const { calls, clock, records, listing, viewers } = this.#parts
+    const params = { ...question, ...viewers.shown(asker) }
     if (isLimited(calls.self)) throw beyondLimits(calls.selfName, "see the cluster's deliveries")
     const others = records.replicas.all().filter(({ name }) => name !== calls.selfName)
     const lists: [string, readonly Listed[]][] = []
@@ -85,7 +93,7 @@ export class Lookup {
     )
     if (params.only !== undefined) await within(clock, NEW_ORDER_MS, asking)
     if (params.only === undefined || (lists.length === 0 && !isReplica)) await asking
-    const own = listing.index(params)
+    const own = listing.index(params, viewers.here(asker))
     if (lists.length === 0 && others.length > 0 && !isReplica && (id === undefined || own.length === 0))
       throw fail('member-unreachable', {
         address: others.map(({ name }) => name).join(', '),
@@ -101,7 +109,7 @@ export class Lookup {
   }
 
   /** Reads each delivery from the first of its nodes that returns it. */
-  async #read(all: readonly Found[]): Promise<Shown[]> {
+  async #read(all: readonly Found[], asker: Asker): Promise<Shown[]> {
     const { calls } = this.#parts
     const open = new Map(
       all.map(({ id, by, isRunning, holders }) => [id, [...new Set([...(isRunning && calls.isLive(by) ? [by] : []), ...holders])]]),
@@ -115,7 +123,7 @@ export class Lookup {
         else byNode.set(name, [...(byNode.get(name) ?? []), id])
       }
       const readAt = async (name: string, ids: string[]): Promise<void> => {
-        for await (const shown of this.#shownAt(name, ids)) if (open.delete(shown.order.id)) read.push(shown)
+        for await (const shown of this.#shownAt(name, ids, asker)) if (open.delete(shown.order.id)) read.push(shown)
       }
       // Deliveries that a node does not return are requested from their next node.
       await Promise.allSettled([...byNode].map(([name, ids]) => readAt(name, ids)))
@@ -123,13 +131,15 @@ export class Lookup {
     return read.toSorted(({ order: a }, { order: b }) => a.createdAt - b.createdAt || (a.id < b.id ? -1 : 1))
   }
 
-  async *#shownAt(name: string, ids: readonly string[]): AsyncGenerator<Shown> {
-    const { calls, listing } = this.#parts
+  async *#shownAt(name: string, ids: readonly string[], asker: Asker): AsyncGenerator<Shown> {
+    const { calls, listing, viewers } = this.#parts
+    const token = viewers.shown(asker)
     let begun: Shown | undefined
     for (let next = 0; next < ids.length;) {
       const after = begun?.members.at(-1)?.name
-      const params: ShowParams = { ids: ids.slice(next, next + MAX_IDS_A_CALL), ...(after === undefined ? {} : { after }) }
-      const { shown, isCut } = name === calls.selfName ? listing.show(params) : await this.#call(name, DELIVERIES_SHOW, params)
+      const params: ShowParams = { ids: ids.slice(next, next + MAX_IDS_A_CALL), ...(after === undefined ? {} : { after }), ...token }
+      const { shown, isCut } =
+        name === calls.selfName ? listing.show(params, viewers.here(asker)) : await this.#call(name, DELIVERIES_SHOW, params)
       const [first, ...others] = shown
       if (first === undefined || (after !== undefined && (first?.members.at(-1)?.name ?? '') <= after)) return
       // Keep the order as the first page has it. An end from a later page would lack the receipts that arrived with it.
@@ -146,14 +156,14 @@ export class Lookup {
   }
 }
 
-function orderOfShown({ order, members }: Shown): ShownOrder {
+function orderOfShown({ order, members, outcome }: Shown): SeenOrder {
   const receipts = Object.create(null) as OrderRecord['members']
   for (const { name, receipt } of members) receipts[name] = receipt ?? null
-  return { ...order, members: receipts }
+  return { ...order, members: receipts, ...(outcome && { isPartial: true }) }
 }
 
 function infoOfShown(shown: Shown): DeliveryInfo {
-  const { members, sentBytes, notice, yielding, validity } = shown
+  const { members, sentBytes, notice, yielding, validity, outcome } = shown
   const live = { members, ...validity, ...(notice === undefined ? {} : { notice }), ...(yielding && { yielding }) }
-  return { ...infoOf(orderOfShown(shown), undefined, sentBytes), ...live }
+  return { ...infoOf(orderOfShown(shown), undefined, sentBytes), ...live, ...outcome }
 }

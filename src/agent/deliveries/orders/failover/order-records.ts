@@ -86,6 +86,11 @@ export function orderOf(subject: Subject | undefined): LedOrder | undefined {
   return { ...head, members }
 }
 
+/** Whether the order in a subject has a member. */
+export function hasMember(subject: Subject | undefined, name: string): boolean {
+  return (subject?.get(`${MEMBER_KEY}${name}`)?.value ?? '') !== ''
+}
+
 /**
  * How many members of an open order a subject lacks. Only the first write has all members, and a replica may have missed or lost it.
  * It is 0 for the orders of older agents, and for a standing order that is through, which finds its members by itself.

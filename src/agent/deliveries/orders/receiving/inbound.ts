@@ -42,6 +42,7 @@ import type {
 import type { InboundTerms } from '../ledger/ledger-records.ts'
 import { wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
+import type { Viewers } from '../sight/viewers.ts'
 import { deliveredRecords, lossOf } from './audit.ts'
 import { hungDiskOf, isInside, resolveWithin } from './destination.ts'
 import { placeOfImages } from './kinds/images-kind.ts'
@@ -59,6 +60,7 @@ interface Parts extends Omit<ReceivingParts, 'releases' | 'writes' | 'writer' | 
   /** Deliveries that are received at the same time; more are refused as `overloaded` and offered again by their coordinator. */
   readonly maxInbound: number
   readonly ranks: Ranks
+  readonly viewers: Viewers
 }
 
 type Input = ReceiverInput<InboundTerms, Receipt>
@@ -88,7 +90,7 @@ export class Inbounds {
   #lastRequest = 0
 
   constructor(parts: Parts) {
-    const { calls, ledger, clock, time, guard, maxInbound } = parts
+    const { calls, ledger, clock, time, guard, maxInbound, viewers } = parts
     let loaded: Promise<Releases> | undefined
     // Most nodes never get a release, so the module is loaded at its first use.
     const releases = (): Promise<Releases> =>
@@ -122,7 +124,10 @@ export class Inbounds {
     calls.handle(DELIVERY_ASK, (params, from) => this.#request((request) => ({ type: 'ask', request, from, ...params })))
     calls.handle(DELIVERY_WAIT, ({ id }, from) => this.#waitOf(id, from))
     calls.handle(DELIVERY_CANCEL, (params, from) => this.cancel(params, from))
-    calls.handle(RELEASE_IN_USE, (params) => this.releaseInUse(params))
+    calls.handle(RELEASE_IN_USE, async (params, from) => {
+      if (viewers.seesInUse(viewers.ofCall(from, params), calls.selfName, params.dest)) return this.releaseInUse(params)
+      throw fail('not-a-seed', { name: from.name, variant: 'call' })
+    })
     let { tags } = calls.self
     this.#unwatch = calls.onChange((member) => {
       if (isLive(member)) this.#driver.handle({ type: 'member-alive' })

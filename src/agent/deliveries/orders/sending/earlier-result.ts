@@ -47,7 +47,7 @@ export async function checkEarlierResult(
   if (isRead && contentId !== undefined && (await orCancelled(contentOf(parts, order, signal), signal)) !== contentId)
     throw refusal(`${loggable(order.source)} has another content than the delivery ${id} has sent`)
   if (state !== 'done' && state !== 'standing') return
-  const later = await replacementOf(parts, id)
+  const later = await replacementOf(parts, id, signer)
   if (later !== undefined) throw refusal(`the delivery ${later.id} has replaced ${id} on ${later.member}`)
   if (state === 'standing') return
   const served = new Set([earlier.leftOut, ...earlier.members.map(({ name }) => name)])
@@ -72,8 +72,12 @@ async function contentOf(parts: Parts, order: SendOrder, signal: AbortSignal): P
 }
 
 /** A later delivery of another content that is the last at the same place on one of this delivery's members. */
-async function replacementOf(parts: Parts, id: string): Promise<{ id: string; member: string } | undefined> {
-  const orders = await parts.sent.cluster.orders()
+async function replacementOf(
+  parts: Parts,
+  id: string,
+  signer: OrderSigner | undefined,
+): Promise<{ id: string; member: string } | undefined> {
+  const orders = await parts.sent.cluster.ordersToMeet(signer)
   const earlier = orders.find((one) => one.id === id) ?? parts.ledger.orders.get(id)
   if (earlier === undefined) return undefined
   const rankOf = ({ rank, createdAt }: ShownOrder): number => rank ?? createdAt

@@ -25,7 +25,7 @@ export interface OpeningParts extends DryRunParts {
   readonly calls: Calls
   readonly ticketSupplier: TicketSupplier
   readonly guard?: OrderGuard | undefined
-  readonly standingLike: (order: OrderRecord) => Promise<string[]>
+  readonly standingLike: (order: OrderRecord, signer: OrderSigner | undefined) => Promise<string[]>
 }
 
 /** The parts of an order that only the process that took it has. */
@@ -71,7 +71,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   const terms: OpenedTerms = { name: isNamed ? order.name : opened.ticket.name, ...sparing(order, opened.rules) }
   const whole = { ...order, ...terms }
   const isMoved = wantedPath(whole) !== wantedPath(order)
-  if (isMoved && order.replaces !== undefined) terms.replaces = await parts.standingLike(whole)
+  if (isMoved && order.replaces !== undefined) terms.replaces = await parts.standingLike(whole, signer)
   if (guard !== undefined && signer !== undefined) terms.signed = guard.sign(wordsOf(whole, calls.selfName), termsOf(whole), signer)
   if (given !== undefined) return { ...supply, terms }
   // The last coordinator may have made offers just before it was lost, so the source counts as read again.

@@ -7,7 +7,7 @@ import type { Priority } from '../../../../core/lib/priority.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
-import { holderOf, maySteer } from '../../../security/access/token-limits.ts'
+import { holderOf, isLimited, maySteer } from '../../../security/access/token-limits.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { refuseSecretSources } from '../../../base/keys/own-secrets.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
@@ -16,6 +16,7 @@ import { nativePath } from '../../../../outputs/native-path.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
+import { idTaken } from '../failover/cluster-deliveries.ts'
 import { sourceText } from '../getting/get-run.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { CHECKS_A_FILE } from '../rolling/steps.ts'
@@ -135,9 +136,13 @@ export class Orders {
    * Finds the same order if it runs at another node, or has ended anywhere; a warning then says that nothing was sent. Returns undefined if
    * `send` is to take the order. Ids from `newId` are always new, so they need no lookup. Errors: bad-request.
    */
-  async findSame(order: SendOrder): Promise<DeliveryInfo | undefined> {
+  async findSame(order: SendOrder, signer?: OrderSigner): Promise<DeliveryInfo | undefined> {
     const { id } = order
-    return id === undefined || this.#opening.has(id) ? undefined : findRepeated(this.#parts, withAllowed(order), id)
+    if (id === undefined) return undefined
+    const opening = this.#opening.get(id)
+    const isOthers = opening !== undefined && signer !== undefined && !maySteer(signer.identity, opening.signer?.identity)
+    if ((isOthers && isLimited(signer.identity)) || this.#sent.cluster.isHiddenHere(id, signer)) throw idTaken(id)
+    return opening === undefined ? findRepeated(this.#parts, withAllowed(order), id, signer) : undefined
   }
 
   /** Whether `send` would join an order of this node, which may still be opening its source. */
@@ -174,8 +179,8 @@ export class Orders {
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
     if (this.#parts.isUncompressed) record.isUncompressed = true
     const names = Object.keys(record.members)
-    Object.assign(record, priorityFields(this.#parts, undefined, names), await this.#rank(record, names))
-    if (record.standing !== undefined) record.replaces = await cluster.standingLike(record)
+    Object.assign(record, priorityFields(this.#parts, undefined, names), await this.#rank(record, names, signer))
+    if (record.standing !== undefined) record.replaces = await cluster.standingLike(record, signer)
     return this.#sent.begin(record, { source: planned.source, supply, abort, signer })
   }
 
@@ -247,14 +252,14 @@ export class Orders {
     const [createdAt, givenAt] = [clock.now(), this.#nextGivenAt()]
     const ordered = parseSendSource(wished.source, wished.headers, wished.sourceKey, wished.s3, wished.hub)
     const name = wished.name ?? expectedName(ordered)
-    const { order, inheritedFrom, standingOf } = await inherit({ ...this.#parts, cluster: this.#sent.cluster }, wished, name)
+    const { order, inheritedFrom, standingOf } = await inherit({ ...this.#parts, cluster: this.#sent.cluster, signer }, wished, name)
     const isDryRun = order.dryRun === true
     const { isStanding, ...steps } = courseOf(order)
     const { names, fields, timeoutMs } = await receiversOf(this.#parts, order, signer, inheritedFrom)
     calls.expect(names)
     const target = { name, selector: order.selector, dest: orderedDest(order) }
     // The order is ranked now, so that its rank does not depend on how long the source takes to unpack or to open.
-    const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names)
+    const ranked = isDryRun ? undefined : this.#rank({ ...target, ...steps }, names, signer)
     if (ordered.kind === 'path') await untilSourceAnswers(ordered.path, timeoutMs, abort.signal)
     // The wait comes before the file's time and mode are taken, and before an archive of images is unpacked.
     if (ordered.kind === 'path' && order.checkedAt === undefined)
@@ -313,7 +318,7 @@ export class Orders {
     const isSame = (other: DeliveryInfo): boolean => isSameTarget(other, order)
     return this.#wanting(opening, async () => {
       Object.assign(record, await ranked)
-      if (record.standing !== undefined) record.replaces = await this.#sent.cluster.standingLike(record)
+      if (record.standing !== undefined) record.replaces = await this.#sent.cluster.standingLike(record, signer)
       for (const older of ending) await this.#sent.cluster.leadership.command(older, 'cancel', signer)
       return this.#sent.begin(record, { source, supply: supply ?? opening, abort, signer, isSame })
     })
@@ -332,9 +337,13 @@ export class Orders {
   }
 
   /** The rank of a new order. A release also ranks above the history of its destination. Never rejects. */
-  async #rank(order: NewRelease, receivers: Iterable<string>): Promise<Pick<OrderRecord, 'rank' | 'isRanked'>> {
+  async #rank(
+    order: NewRelease,
+    receivers: Iterable<string>,
+    signer: OrderSigner | undefined,
+  ): Promise<Pick<OrderRecord, 'rank' | 'isRanked'>> {
     const { ranks, destinations } = this.#parts
-    const least = isRelease(order) ? destinations.leastRank(order) : undefined
+    const least = isRelease(order) ? destinations.leastRank(order, signer) : undefined
     return { rank: await ranks.give(receivers, least), isRanked: true }
   }
 

@@ -1,6 +1,7 @@
 /** Compares an order with the delivery that already has its id. The same order gets that delivery, and any other is refused. */
 import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../../../base/errors.ts'
+import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import { placingOf } from '../allowed-hazards.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
@@ -22,15 +23,15 @@ interface Parts extends Pick<SentDeliveryParts, 'ledger'> {
 }
 
 /** See `Orders.findSame`. */
-export async function findRepeated(parts: Parts, order: SendOrder, id: string): Promise<DeliveryInfo | undefined> {
+export async function findRepeated(parts: Parts, order: SendOrder, id: string, signer?: OrderSigner): Promise<DeliveryInfo | undefined> {
   const here = parts.sent.find(id)
   if (here !== undefined) await sameOrder(parts, here, order, id)
   // After a restart a standby may coordinate an order of this node's ledger.
   if (here === undefined ? isMadeId(id) && !parts.ledger.orders.has(id) : here.order.ended === undefined) return undefined
-  const known = await parts.sent.cluster.find(id).catch(() => undefined) // No replica answers: then the order gets no copies either.
+  const known = await parts.sent.cluster.findById(id, signer)
   if (known === undefined) return undefined
   if (!isSameTarget(known, order)) throw fail('bad-request', { reason: takenText(known) })
-  if (known.isRelease === true && known.endedAt !== undefined && (await parts.destinations.isUndone(id)))
+  if (known.isRelease === true && known.endedAt !== undefined && (await parts.destinations.isUndone(id, signer)))
     throw fail('usage', { reason: `Nothing was sent: the release ${id} has been undone. To send it again, use another id.` })
   const warning = `Nothing was sent: the delivery ${id} has already ended, and this is its earlier result. To send again, use another id.`
   return known.endedAt === undefined ? known : { ...known, warnings: [...(known.warnings ?? []), warning] }

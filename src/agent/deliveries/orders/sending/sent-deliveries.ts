@@ -21,6 +21,7 @@ import { SentDelivery } from './sent-delivery.ts'
 import type { SentDeliveryParts } from './sent-delivery.ts'
 import { infoOf } from '../receivers.ts'
 import { loggable, type SourceName } from '../../contents/source-name.ts'
+import type { Viewers } from '../sight/viewers.ts'
 import type { Supply } from './ticket-supplier.ts'
 import type { ConfirmResult, ReadyResult, ReceiptParams } from '../delivery-messages.ts'
 
@@ -60,6 +61,7 @@ interface Beginning {
 
 interface Parts
   extends Omit<SentDeliveryParts, 'leadership' | 'endReplaced' | 'openSource'>, DryRunParts, Pick<Node, 'records' | 'joined'> {
+  readonly viewers: Viewers
   readonly decisions: Decisions | undefined
   readonly apiPlace: (() => ApiPlace) | undefined
 }
@@ -106,7 +108,7 @@ export class SentDeliveries {
     })
     this.cluster = cluster
     this.#idLocks = new IdLocks(parts)
-    this.openSource = openSource.bind(undefined, { ...parts, standingLike: (order) => cluster.standingLike(order) })
+    this.openSource = openSource.bind(undefined, { ...parts, standingLike: (order, signer) => cluster.standingLike(order, signer) })
     this.#parts = {
       ...parts,
       leadership: cluster.leadership,
@@ -208,7 +210,7 @@ export class SentDeliveries {
     const { id } = given
     if (isMadeId(id)) return this.#begin(given, beginning)
     return this.#idLocks.holding(id, beginning.abort.signal, async () => {
-      const other = await this.cluster.find(id).catch(() => undefined) // If no replica answers, the id counts as free.
+      const other = await this.cluster.findById(id, beginning.signer)
       if (other === undefined) return this.#begin(given, beginning)
       if (beginning.isSame?.(other) !== true) throw fail('bad-request', { reason: takenText(other) })
       throw fail('delivery-moved', { id, driver: other.origin ?? 'another node' })

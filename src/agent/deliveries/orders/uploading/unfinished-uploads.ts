@@ -1,14 +1,16 @@
 /**
- * Removes the chunks of uploads that nobody has resumed in time. Each unfinished upload has an empty file `uploads/CONTENT_ID` in the data
- * directory, whose time is that of its last use. So the removal also happens after a restart.
+ * Removes the chunks of uploads that nobody has resumed in time. Each unfinished upload has a file `uploads/CONTENT_ID` in the data
+ * directory, whose time is that of its last use. So the removal also happens after a restart. The file has a line `HOLDER FIRST COUNT` for
+ * each run of chunks that a limited token has shown.
  */
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, readdir, readFile, rm, stat, utimes } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errnoOf, rethrow } from '../../../base/errno.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
+import type { ChunkRun } from '../../../transfer/data-plane/uploads/upload-plan.ts'
 
 interface Parts extends Pick<Node, 'dataDirectory' | 'clock' | 'log' | 'closing'> {
   readonly dataPlane: Pick<DataPlane, 'content' | 'remove'>
@@ -35,14 +37,21 @@ export class UnfinishedUploads {
   }
 
   /** Notes that an upload of this content is under way now. Errors: data-dir-unusable, no-space. */
-  async note(contentId: string): Promise<void> {
+  async note(contentId: string, shown?: { readonly holder: string; readonly run: ChunkRun }): Promise<void> {
     const path = join(this.#directory, contentId)
     const now = new Date(this.#parts.clock.now())
     await mkdir(this.#directory, { recursive: true, mode: 0o700 })
-      .then(() => writeFile(path, ''))
+      .then(() => appendFile(path, shown === undefined ? '' : `${shown.holder} ${shown.run.join(' ')}\n`))
       .then(() => utimes(path, now, now))
       .catch(rethrow('data-dir', path))
     this.#sweepLater()
+  }
+
+  /** The runs of a content that a holder has shown. */
+  async shownBy(holder: string, contentId: string): Promise<ChunkRun[]> {
+    const text = await readFile(join(this.#directory, contentId), 'latin1').catch(() => '') // The client then sends the runs again.
+    const lines = [...text.matchAll(/^(\w+) (\d+) (\d+)\n/gm)].filter(([, one]) => one === holder)
+    return lines.map(([, , first, count]) => [Number(first), Number(count)])
   }
 
   /** Removes the content unless it is complete, and forgets its upload. Errors: content-in-use, content-pinned, data-dir-unusable. */

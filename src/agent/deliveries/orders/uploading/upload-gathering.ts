@@ -6,6 +6,7 @@ import { averageChunkBytes } from '../../../../core/content/chunk-size.ts'
 import { asPolycastError } from '../../../base/errors.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { Contents } from '../../contents/contents.ts'
 import { destOf } from '../destinations/archived-release.ts'
 import type { ClusterDeliveries } from '../failover/cluster-deliveries.ts'
@@ -20,6 +21,9 @@ export interface GatheringParts extends Pick<Node, 'calls' | 'log'> {
 export interface Gathered extends Pick<ShownOrder, 'selector' | 'dest' | 'name'> {
   readonly contentId: string
   readonly totalBytes: number
+  readonly signer: OrderSigner | undefined
+  /** Set for a limited token: the contents that it has brought. Those of its earlier orders are added. */
+  readonly own: Set<string> | undefined
   /** Copies chunks from this disk, and returns the bytes that are still missing. */
   readonly reuse: () => Promise<number>
 }
@@ -31,13 +35,19 @@ const MAX_ASKED = 64
 
 /** Errors: those of `reuse`. A failure to get a content from the members only means that the client sends more. */
 export async function gather(parts: GatheringParts, upload: Gathered, signal: AbortSignal): Promise<void> {
-  if ((await upload.reuse()) < MIN_SEARCHED_BYTES) return
+  const { own } = upload
+  // The chunks on this disk may be those of others, which a limited token has to send all the same.
+  const missingBytes = await upload.reuse()
+  if ((own === undefined ? missingBytes : upload.totalBytes) < MIN_SEARCHED_BYTES) return
   const skip = (error: unknown): undefined => {
     parts.log.debug({ content: upload.contentId, reason: asPolycastError(error).message }, 'the members gave no chunks for an upload')
   }
-  const orders = (await parts.cluster.orders().catch(skip))?.toSorted((a, b) => b.createdAt - a.createdAt) ?? []
+  const orders = (await parts.cluster.orders(upload.signer).catch(skip))?.toSorted((a, b) => b.createdAt - a.createdAt) ?? []
+  for (const { contentId, orderedBy } of orders)
+    if (contentId !== undefined && orderedBy === upload.signer?.identity.name) own?.add(contentId)
+  if (own !== undefined && missingBytes < MIN_SEARCHED_BYTES && own.has(upload.contentId)) return
   const bring = (id: string): Promise<boolean | undefined> => fetchFromMembers(parts, id, orders, upload, signal).catch(skip)
-  if ((await bring(upload.contentId)) === true) return
+  if (own?.has(upload.contentId) !== false && (await bring(upload.contentId)) === true) return
   const previous = orders.find((order) => isEarlierVersion(parts, order, upload))?.contentId
   if (previous !== undefined && (await parts.contents.publisher.complete(previous)) === undefined && (await bring(previous)) === true)
     await upload.reuse()

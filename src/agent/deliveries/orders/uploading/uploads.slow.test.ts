@@ -27,23 +27,23 @@ function signerOf(name: string, destinations?: string[]): OrderSigner {
 async function setUp(t: TestContext) {
   const bed = await Bed.open(t, ['n1', 'n2'])
   const { uploads, dataPlane } = await testUploads(t, bed.of('n1'))
-  const begin = async (path: string, hasTimes = false) => {
+  const begin = async (path: string, hasTimes = false, signer?: OrderSigner, brought?: string[]) => {
     const source = await UploadSource.open(path, { hasTimes, signal: t.signal })
     const manifest = await source.manifest()
-    const { id } = await uploads.begin({ ...REQUEST, totalBytes: source.totalBytes }, undefined)
-    const plan = (await uploads.setManifest(id, undefined, bodyOf(encodeManifest(manifest)))).plan!
+    const { id } = await uploads.begin({ ...REQUEST, totalBytes: source.totalBytes }, signer)
+    const plan = (await uploads.setManifest(id, signer, bodyOf(encodeManifest(manifest)), brought)).plan!
     const windows = new UploadWindows(manifest, plan)
     /** Sends so many windows, and returns the bytes of their missing chunks. */
     const send = async (count = Infinity): Promise<number> => {
       let sentBytes = 0
       for await (const window of windows.cut(source.read(), () => 64 * KIB)) {
         if (count-- === 0) break
-        await uploads.take(id, undefined, window.run, bodyOf(windows.bodyOf(window)))
+        await uploads.take(id, signer, window.run, bodyOf(windows.bodyOf(window)))
         sentBytes += windows.missingBytesOf(window.run)
       }
       return sentBytes
     }
-    return { id, source, manifest, plan, send, contentId: toHex(manifest.swarmId), finish: () => uploads.finish(id, undefined) }
+    return { id, source, manifest, plan, send, contentId: toHex(manifest.swarmId), finish: () => uploads.finish(id, signer) }
   }
   return { bed, uploads, dataPlane, begin }
 }
@@ -97,6 +97,29 @@ test('chunks that arrived earlier, lie in another content, or repeat within the 
   const changed = await begin(await bed.file('b', Buffer.concat([Buffer.from('new'), bytes])))
   assert.ok((await changed.send()) < 200 * KIB)
   assert.equal(await changed.finish(), changed.contentId)
+})
+
+test('a limited token is spared only the chunks that it has brought, whatever else the node has', async (t) => {
+  const { bed, uploads, begin } = await setUp(t)
+  const ci = signerOf('ci', ['app'])
+  const secret = randomBytes(600 * KIB)
+  const theirs = await begin(await bed.file('secret', secret))
+  await theirs.send()
+  await theirs.finish()
+  const alike = await bed.file('alike', Buffer.concat([Buffer.from('new'), secret]))
+  for (const path of [alike, theirs.source.path]) {
+    const guess = await begin(path, false, ci)
+    assert.deepEqual(guess.plan.held, [])
+    await uploads.end(guess.id, ci)
+  }
+  const broken = await begin(theirs.source.path, false, ci)
+  const early = await broken.send(3)
+  await uploads.end(broken.id, ci)
+  const resumed = await begin(theirs.source.path, false, ci)
+  assert.ok(early > 0 && early + (await resumed.send()) === secret.length)
+  const next = await begin(alike, false, ci, [await resumed.finish()])
+  assert.ok((await next.send()) < 200 * KIB)
+  assert.equal(await next.finish(), next.contentId)
 })
 
 test('the hashes of a content, and a proof for another upload, do not finish an upload of it', async (t) => {

@@ -14,6 +14,7 @@ import type { Remote } from '../../../base/threads/thread-port.ts'
 import { onAbort, within } from '../../../base/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
+import { holderOf, isLimited } from '../../../security/access/token-limits.ts'
 import type { Contents } from '../../contents/contents.ts'
 import type { UploadIntake } from '../../../transfer/data-plane/uploads/upload-intake.ts'
 import { MAX_WINDOW_BYTES, maxManifestBytes } from '../../../transfer/data-plane/uploads/upload-plan.ts'
@@ -49,6 +50,9 @@ export interface UploadBody {
 interface Upload extends Pick<UploadRequest, 'totalBytes'> {
   readonly id: string
   readonly owner: string | undefined
+  readonly signer: OrderSigner | undefined
+  /** Set for a limited token, whose plan holds only chunks that it has brought. */
+  readonly holder: string | undefined
   readonly place: { readonly selector: string; readonly dest: string; readonly name: string }
   readonly ended: AbortController
   /** Requests that are being answered. */
@@ -58,6 +62,7 @@ interface Upload extends Pick<UploadRequest, 'totalBytes'> {
   opening?: Promise<string>
   contentId?: string
   planning?: Promise<UploadPlan>
+  isFinished?: true
 }
 
 /** Open uploads, of all clients and of one token. Further ones are refused with `overloaded`, and their clients wait. */
@@ -101,16 +106,24 @@ export class Uploads {
       throw fail('overloaded', { reason: `${this.#open.size} uploads are open` })
     const id = randomBytes(16).toString('hex')
     const idle = { requests: 0, endIdleTimer: () => undefined }
-    const upload: Upload = { id, owner, place: { selector, dest, name }, totalBytes, ended: new AbortController(), ...idle }
+    const holder = signer !== undefined && isLimited(signer.identity) ? holderOf(signer.identity) : undefined
+    const upload: Upload = { id, owner, signer, holder, place: { selector, dest, name }, totalBytes, ended: new AbortController(), ...idle }
     this.#open.set(id, upload)
     this.#awaitRequest(upload)
     return { id, node: calls.selfName }
   }
 
-  /** Takes the manifest, and begins to gather chunks. A second one is ignored. Errors: those of `show`, bad-request, overloaded. */
-  setManifest(id: string, signer: OrderSigner | undefined, body: UploadBody): Promise<UploadInfo> {
+  /**
+   * Takes the manifest, and begins to gather chunks. A second one is ignored. `brought` has the contents of a limited token.
+   * Errors: those of `show`, bad-request, overloaded.
+   */
+  setManifest(id: string, signer: OrderSigner | undefined, body: UploadBody, brought: Iterable<string> = []): Promise<UploadInfo> {
     return this.#serve(id, signer, async (upload) => {
-      await this.#withBody(body, maxManifestBytes(upload.totalBytes), (bytes) => (upload.opening ??= this.#openContent(upload, bytes)))
+      await this.#withBody(
+        body,
+        maxManifestBytes(upload.totalBytes),
+        (bytes) => (upload.opening ??= this.#openContent(upload, bytes, brought)),
+      )
       return this.#infoOf(upload)
     })
   }
@@ -123,14 +136,19 @@ export class Uploads {
   /** Takes a window of chunks. Errors: upload-not-found, overloaded, and those of `UploadIntake.take`. */
   take(id: string, signer: OrderSigner | undefined, window: ChunkRun, body: UploadBody): Promise<void> {
     const take = (bytes: Uint8Array): Promise<void> => this.#parts.intake.call('take', id, window, bytes)
-    return this.#serve(id, signer, () => this.#withBody(body, MAX_WINDOW_BYTES + HASH_BYTES, take))
+    return this.#serve(id, signer, async ({ holder, contentId }) => {
+      await this.#withBody(body, MAX_WINDOW_BYTES + HASH_BYTES, take)
+      if (holder !== undefined) await this.#unfinished.note(contentId!, { holder, run: window })
+    })
   }
 
   /** Returns the content id once the client has shown all bytes. It may be repeated. Errors: those of `UploadIntake.finish`. */
   finish(id: string, signer: OrderSigner | undefined): Promise<string> {
-    return this.#serve(id, signer, async ({ contentId }) => {
+    return this.#serve(id, signer, async (upload) => {
+      const { contentId } = upload
       if (contentId === undefined) throw fail('bad-request', { reason: 'the upload has no manifest yet' })
       await this.#parts.intake.call('finish', id)
+      upload.isFinished = true
       this.#parts.contents.publisher.keepForOrder(contentId, IDLE_MS)
       await this.#unfinished.drop(contentId)
       return contentId
@@ -159,9 +177,9 @@ export class Uploads {
     return contentId
   }
 
-  async #openContent(upload: Upload, manifest: Uint8Array): Promise<string> {
+  async #openContent(upload: Upload, manifest: Uint8Array, brought: Iterable<string>): Promise<string> {
     const { intake, contents, deliveries, isSecured } = this.#parts
-    const { id, place, totalBytes, ended } = upload
+    const { id, signer, holder, place, totalBytes, ended } = upload
     const { contentId, isComplete } = await intake
       .call('open', id, manifest, place.name, totalBytes)
       .finally(() => ended.signal.aborted && intake.call('close', id))
@@ -169,8 +187,11 @@ export class Uploads {
     if (!isComplete) await this.#unfinished.note(contentId)
     // An upload's chunks may come from private contents, so no member may fetch it before a delivery names that member.
     if (!isComplete && isSecured) await contents.urlResolver.keepPrivate(contentId)
-    const gathered = { ...place, contentId, totalBytes, reuse: () => intake.call('reuse', id) }
-    upload.planning = gather({ ...this.#parts, cluster: deliveries.cluster }, gathered, ended.signal).then(() => intake.call('plan', id))
+    const own = holder === undefined ? undefined : new Set(brought)
+    const plan = async (): Promise<UploadPlan> =>
+      intake.call('plan', id, own && { contentIds: [...own], runs: await this.#unfinished.shownBy(holder!, contentId) })
+    const gathered = { ...place, contentId, totalBytes, signer, own, reuse: () => intake.call('reuse', id) }
+    upload.planning = gather({ ...this.#parts, cluster: deliveries.cluster }, gathered, ended.signal).then(plan)
     upload.planning.catch(() => undefined) // The client's next request gets the error.
     return contentId
   }
@@ -224,7 +245,7 @@ export class Uploads {
   }
 
   /** Never rejects. */
-  async #end({ id, ended, endIdleTimer, contentId }: Upload, { isDropped = false } = {}): Promise<void> {
+  async #end({ id, ended, endIdleTimer, contentId, holder, isFinished }: Upload, { isDropped = false } = {}): Promise<void> {
     const { intake, log, dataPlane } = this.#parts
     if (!this.#open.delete(id)) return
     ended.abort()
@@ -232,7 +253,9 @@ export class Uploads {
     try {
       await intake.call('close', id)
       if (contentId === undefined) return
-      const isKept = !isDropped && (await dataPlane.content(contentId))?.state === 'partial'
+      // A limited token resumes in the same way where somebody else's copy is whole, so it does not learn of that copy.
+      const isResumable = holder !== undefined && isFinished !== true
+      const isKept = !isDropped && (isResumable || (await dataPlane.content(contentId))?.state === 'partial')
       await (isKept ? this.#unfinished.note(contentId) : this.#unfinished.drop(contentId))
     } catch (error) {
       log.debug({ content: contentId, reason: asPolycastError(error).message }, 'the chunks of an upload stay until they expire')

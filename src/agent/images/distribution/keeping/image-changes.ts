@@ -106,7 +106,7 @@ export class ImageChanges {
     const { cluster } = this.#parts.deliveries
     const warnings: string[] = []
     // Without an answer from the replicas, the members can still remove the image.
-    for (const { id, images = [], selector: to } of await cluster.standing().catch(() => [])) {
+    for (const { id, images = [], selector: to } of await cluster.standing(signer).catch(() => [])) {
       if (!images.some((image) => names.includes(image))) continue
       const isCovered = images.length === 1 && (selector === 'all' || selector === to)
       // If the cancel fails, the warning below reports that the order still stands.

@@ -55,9 +55,9 @@ export class ImagePulls {
   }
 
   /** Waits for a pull whose image is still being resolved, so that it can be cancelled too. Errors: delivery-not-found. */
-  async show(id: string): Promise<DeliveryInfo> {
+  async show(id: string, signer?: OrderSigner): Promise<DeliveryInfo> {
     await this.#orders.run(id, () => undefined)
-    const info = await this.#parts.deliveries.cluster.find(id)
+    const info = await this.#parts.deliveries.cluster.find(id, signer)
     if (info?.isImage !== true) throw fail('delivery-not-found', { id })
     return info
   }
@@ -71,7 +71,7 @@ export class ImagePulls {
     const tag = image.tag ?? (image.digest === undefined ? 'latest' : undefined)
     const name = formatImage({ ...repository, ...(tag === undefined ? { digest: image.digest! } : { tag }) })
     // If no replica answers, the order is taken as new.
-    const known = order.id === undefined ? undefined : await deliveries.cluster.find(id).catch(() => undefined)
+    const known = order.id === undefined ? undefined : await deliveries.cluster.find(id, order.signer).catch(() => undefined)
     if (known !== undefined) {
       // A job that gives its id again after the tag has moved must not get the result of the old image.
       const isAsked = known.state === 'done' && !isMadeId(id) && image.digest === undefined
@@ -86,7 +86,7 @@ export class ImagePulls {
     return coordination.provide(id, found, begin).catch(async (error: unknown) => {
       // Another node has recorded a pull with this id while the image was being resolved here.
       if (!isPolycastError(error, 'delivery-moved')) throw error
-      return this.#rejoin(await deliveries.cluster.show(id), order, name, image.digest)
+      return this.#rejoin(await deliveries.cluster.show(id, order.signer), order, name, image.digest)
     })
   }
 
@@ -98,7 +98,7 @@ export class ImagePulls {
     const isSame = known.isImage === true && known.name === name && known.source.endsWith(digest) && known.selector === order.selector
     if (!isSame || (image !== undefined && !isDeepStrictEqual(image.platforms, order.platforms ?? [])))
       throw fail('bad-request', { reason: `the id ${known.id} belongs to another order` })
-    if (here === undefined || image === undefined) return deliveries.cluster.watch(known)
+    if (here === undefined || image === undefined) return deliveries.cluster.watch(known, order.signer)
     const hasLogin = order.credential !== undefined || (!image.isPublic && this.#parts.own.isPrivate(image.repository))
     if (image.isPublic || known.endedAt !== undefined || !hasLogin || coordination.isProviding(known.id)) return here
     const found = await this.#find(image.repository, image.digest, order.credential)

@@ -15,8 +15,9 @@ import { readEntryCount } from '../entry-count.ts'
 import { decompress } from '../compression/compressed-bytes.ts'
 import { isCodecMissing, loggedCodec } from '../compression/zstd.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
+import { keyOf, ownChunksOf } from './own-chunks.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
-import { MAX_WINDOW_BYTES, type ChunkRun, type UploadPlan } from './upload-plan.ts'
+import { MAX_WINDOW_BYTES, type ChunkRun, type OwnBytes, type UploadPlan } from './upload-plan.ts'
 import type { NodeParts } from '../node-parts.ts'
 
 interface Account {
@@ -73,19 +74,20 @@ export class UploadIntake {
     return stored.manifest.knownBytes - stored.info().haveBytes
   }
 
-  /** Decides which chunks the client sends, and which it proves. */
-  plan(id: string): UploadPlan {
+  /** Decides which chunks the client sends, and which it proves. With `own` it proves only chunks that it has brought before. */
+  plan(id: string, own?: OwnBytes): UploadPlan {
     const upload = this.#get(id)
     const { manifest, have } = upload.stored
+    const provable = own && ownChunksOf(this.#host.store(), upload.stored, own)
     const none = (): Bitfield => new Bitfield(manifest.knownChunks)
     const account: Account = { nonce: randomBytes(HASH_BYTES), missing: none(), held: none(), settled: none(), originals: new Map() }
     const firsts = new Map<string, number>()
     for (let chunk = 0; chunk < manifest.knownChunks; chunk++) {
-      const key = `${manifest.chunkBytes(chunk)} ${Buffer.from(manifest.chunkHash(chunk)).toString('latin1')}`
+      const key = keyOf(manifest, chunk)
       const original = firsts.get(key)
       if (original === undefined) firsts.set(key, chunk)
       else account.originals.set(chunk, original)
-      account[original !== undefined ? 'settled' : have.has(chunk) ? 'held' : 'missing'].set(chunk)
+      account[original !== undefined ? 'settled' : have.has(chunk) && provable?.has(chunk) !== false ? 'held' : 'missing'].set(chunk)
     }
     upload.account = account
     const isCompressing = this.#host.options.isCompressing && !isCodecMissing()

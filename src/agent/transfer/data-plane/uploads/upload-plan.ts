@@ -17,6 +17,12 @@ export interface UploadPlan {
   readonly codec?: 'zstd'
 }
 
+/** All that a limited token has brought before: whole contents, and the runs of this content that it has sent or proved. */
+export interface OwnBytes {
+  readonly contentIds: readonly string[]
+  readonly runs: readonly ChunkRun[]
+}
+
 /** The most bytes of a content that one window covers. The longest chunk fits. */
 export const MAX_WINDOW_BYTES: number = MAX_AVERAGE_CHUNK_BYTES * MAX_CHUNK_FACTOR
 

@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { decodeFingerprints, type Fingerprints } from '../../../../../outputs/dry-run/fingerprints.ts'
 import { lookAt } from '../../../../../outputs/disk/look.ts'
 import { nativePath, realPath } from '../../../../../outputs/native-path.ts'
-import type { Preview } from '../../../../../outputs/placing.ts'
+import type { Placing, Preview } from '../../../../../outputs/placing.ts'
 import { plainName } from '../../../../../outputs/plain-name.ts'
 import { previewOutput, type PreviewRequest } from '../../../../../outputs/dry-run/preview.ts'
 import { CURRENT, RELEASES } from '../../../../../outputs/release-links.ts'
@@ -16,7 +16,6 @@ import { orCancelled } from '../../../contents/content-fetcher.ts'
 import type { Sealed } from '../../../contents/content-publisher.ts'
 import { previewHostOf } from '../../../../transfer/data-plane/preview-host.ts'
 import { previewShared, previewSwitch } from '../../../releases/release-preview.ts'
-import { receivedPlacing } from '../../allowed-hazards.ts'
 import type { InboundRecord } from '../../ledger/ledger-records.ts'
 import { deliveredRecords, rescuing } from '../audit.ts'
 import { resolveWithin } from '../destination.ts'
@@ -32,21 +31,21 @@ const MAX_FINGERPRINTS_BYTES = 256 * 1024 * 1024
 
 /** Errors: those with which the delivery would be refused, content-damaged. A plan that would be refused keeps its preview. */
 export async function fetchAndPreview(content: OrderContent): Promise<Fetched> {
-  const { parts, record, signal } = content
+  const { signal } = content
   const fetched = await content.fetch()
   const memory = new Reservation(processBudget, 'finishing')
-  const previewed = memory.run(() => previewFor(parts, record, fetched, memory), signal).finally(() => memory.release())
+  const previewed = memory.run(() => previewFor(content, fetched, memory), signal).finally(() => memory.release())
   return { outcome: await orCancelled(previewed, signal) }
 }
 
-async function previewFor(parts: ReceivingParts, record: InboundRecord, content: Sealed, memory: Reservation): Promise<Outcome> {
+async function previewFor({ parts, record, placing }: OrderContent, content: Sealed, memory: Reservation): Promise<Outcome> {
   await memory.need(content.totalBytes)
   const prints = await readFingerprints(parts, content)
   const entries = prints.tree?.count ?? 0
   requireMemoryFor(record.name, entries)
   // A dry run plans every entry, but carries out none.
   await memory.need(content.totalBytes + listBytes(entries, entries / 2))
-  const { path, dest, request } = await chooseDestination(parts, record, prints.treeBytes > 0)
+  const { path, dest, request } = await chooseDestination(parts, record, placing, prints.treeBytes > 0)
   // A delivery writes nothing where the destination is its own source.
   if (await isInPlace(parts, record.id, path)) return { path, preview: unchangedPreview(prints) }
   const releases = record.steps?.isRelease === true ? await parts.releases() : undefined
@@ -89,11 +88,11 @@ async function quotaRefusal({ dataPlane }: ReceivingParts, totalBytes: number): 
 async function chooseDestination(
   parts: ReceivingParts,
   record: InboundRecord,
+  placing: Placing,
   isTree: boolean,
 ): Promise<{ path: string; dest: string; request: PreviewRequest }> {
   const { destRoots } = parts
   const { steps, within } = record
-  const placing = receivedPlacing(record)
   const isRelease = steps?.isRelease === true
   const place = await resolveWithin(parts, { ...record, isTree, createDirectories: false }, within).catch((error: unknown) => {
     if (!record.createDirectories || !isPolycastError(error, 'dest-missing-directory')) throw error

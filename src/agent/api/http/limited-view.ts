@@ -1,0 +1,36 @@
+/**
+ * Keeps from a limited token all figures that depend on the contents of others (docs/specs/14-access.md §7). The bytes that a machine has
+ * fetched tell which chunks it had already, and so would confirm a guess at a secret.
+ */
+import { fail } from '../../base/errors.ts'
+import type { Receipt } from '../../deliveries/orders/delivery-info.ts'
+import type { ApiCaller } from '../../security/access/api-access.ts'
+import { isLimited } from '../../security/access/token-limits.ts'
+import type { Route } from './route.ts'
+
+/** The paths that show the transfers of all orders, or count their bytes. */
+const CLOSED = /^\/(?:metrics$|v1\/(?:board|why|gets|image|mirror-requests))/
+
+/** Errors: token-limited. */
+export function checkOpenTo({ signer }: ApiCaller, { path }: Pick<Route, 'path'>): void {
+  if (signer === undefined || !isLimited(signer.identity) || !CLOSED.test(path)) return
+  const hint = 'Use a token without limits. A seed makes one that only reads: polycast token create --role read'
+  throw fail('token-limited', { name: signer.identity.name, limit: 'has limits, and may not see the transfers of a machine', hint })
+}
+
+/** A replacer for `JSON.stringify`. A member has nothing until it has everything, and all bytes count as received. */
+export function withoutSizes(key: string, value: unknown): unknown {
+  if (key === 'sentBytes') return 0
+  if (key === 'yielding') return undefined
+  if (key === 'receipt') return plainReceipt(value as Receipt | undefined)
+  if (key !== 'members' || !Array.isArray(value)) return value
+  return (value as { haveBytes?: number; receipt?: Receipt }[]).map((member) =>
+    member.haveBytes === undefined || member.receipt?.status === 'done' ? member : { ...member, haveBytes: 0 },
+  )
+}
+
+function plainReceipt(receipt: Receipt | undefined): Receipt | undefined {
+  if (receipt === undefined) return undefined
+  const { wireBytes: _wire, multicastBytes: _multicast, difference: _difference, noDifference: _reason, ...rest } = receipt
+  return { ...rest, receivedBytes: receipt.status === 'done' ? receipt.totalBytes : 0, reusedBytes: 0 }
+}
