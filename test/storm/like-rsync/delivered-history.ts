@@ -1,12 +1,14 @@
 /** The test's own account of what deliveries have put at a destination. The manual gives such entries other rules than the machine's. */
 import type { Author } from '../safety/visit.ts'
-import { isAlike, isUntouched, type Entry, type Snapshot } from './snapshots.ts'
+import { isAlike, isOpen, isUntouched, type Entry, type Snapshot } from './snapshots.ts'
 
 export class DeliveredHistory {
   /** The source's entries at the last delivery. */
   sent: Snapshot = new Map()
   /** The path of that source. */
   source: string | undefined
+  /** The paths that were closed at the source in any delivery. The machine may open them afterwards. */
+  readonly sentClosed: Set<string> = new Set()
   /** The entries as that delivery left them. */
   #placed: Snapshot = new Map()
   /** Those of earlier deliveries that are still there, because they were excluded or changed. */
@@ -47,6 +49,7 @@ export class DeliveredHistory {
     this.#following = new Set([...wanted].flatMap(([path, entry]) => (this.followsSource(path, before.get(path), entry) ? path : [])))
     this.#dormant = new Map([...this.#dormant, ...this.#placed].filter(([path]) => after.has(path) && !wanted.has(path)))
     this.#placed = new Map([...after].filter(([path]) => wanted.has(path)))
+    for (const [path, entry] of wanted) if (!isOpen(entry)) this.sentClosed.add(path)
     this.sent = wanted
     this.source = source
   }

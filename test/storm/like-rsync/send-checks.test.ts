@@ -16,7 +16,7 @@ interface Spoiling {
 }
 
 const FIRST = 'mkdir app && cd app && for name in same page key tool stale; do echo 1 > $name; done && chmod 644 *'
-const AT_SOURCE = 'echo 2 > page && chmod 600 key && chmod 755 tool && rm stale'
+const AT_SOURCE = 'echo 2 > page && echo 1 > secret && chmod 600 key secret && chmod 755 tool && rm stale'
 const AT_MEMBER = 'echo mine > mine && chmod 640 key tool && cp -p stale ../stale'
 
 const error = { code: 'dest-not-writable', message: 'spoiled', advice: '', isRetryable: false, params: {} }
@@ -37,6 +37,7 @@ const SPOILINGS: Readonly<Record<Fault['kind'] | SafetyCheck, Spoiling>> = {
   'an unchanged file is rewritten': { afterSend: 'cp -p same new && mv new same' },
   'a mode does not follow the source': { afterSend: 'chmod 600 page' },
   'a file stays readable': { afterSend: 'chmod 640 key' },
+  'a file is readable by more users than at its source': { afterSend: 'chmod 644 secret' },
   'the execute bit does not follow the source': { afterSend: 'chmod 640 tool' },
   'an entry gains bits that nobody gave': { afterSend: 'chmod 602 key' },
   'an entry goes that nobody has asked to remove': { afterSend: 'rm mine' },

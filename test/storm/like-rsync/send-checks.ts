@@ -2,7 +2,7 @@
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { DeliveredHistory } from './delivered-history.ts'
 import { isSpared, type Flags } from './random-flags.ts'
-import { firstDifference, isAlike, isUntouched, type Snapshot } from './snapshots.ts'
+import { firstDifference, isAlike, isOpen, isUntouched, type Snapshot } from './snapshots.ts'
 
 type FaultKind =
   | 'the dry run changes the member'
@@ -14,6 +14,7 @@ type FaultKind =
   | 'an unchanged file is rewritten'
   | 'a mode does not follow the source'
   | 'a file stays readable'
+  | 'a file is readable by more users than at its source'
   | 'the execute bit does not follow the source'
   | 'an entry gains bits that nobody gave'
   | 'an entry goes that nobody has asked to remove'
@@ -53,6 +54,8 @@ export function faultsOf(seen: Observed): Fault[] {
   if (receipt?.status !== 'done') return faults
   for (const path of new Set([...seen.wanted.keys(), ...before.keys(), ...after.keys(), ...byRsync.keys()]))
     add(seen.wanted.has(path) ? faultOfSent(seen, path) : faultOfOther(seen, path), JSON.stringify(path))
+  for (const path of seen.wanted.keys())
+    if (isExposed(seen, path)) add('a file is readable by more users than at its source', JSON.stringify(path))
   const { removed, written } = changesOf(seen)
   if (receipt.files?.removed !== removed) add('the receipt counts other removals', `${receipt.files?.removed} instead of ${removed}`)
   const preview = dryRun?.receipt?.preview
@@ -74,6 +77,14 @@ function faultOfSent({ flags, history, wanted, before, after }: Observed, path: 
   if (got.kind !== 'file' || last?.kind !== 'file') return undefined
   if ((last.mode & ~source.mode & got.mode & 0o044) !== 0) return 'a file stays readable'
   return ((last.mode ^ source.mode) & (got.mode ^ source.mode) & 0o100) === 0 ? undefined : 'the execute bit does not follow the source'
+}
+
+/** Whether all users can read new bytes that were private at the source, and neither the operator nor the machine has let them. */
+function isExposed({ flags, history, wanted, before, after }: Observed, path: string): boolean {
+  if (after.get(path)?.kind !== 'file' || isAlike(before.get(path), after.get(path)) || flags.allow?.includes('more-readable')) return false
+  const way = path.split('/').map((_, depth, names) => names.slice(0, depth + 1).join('/'))
+  const isGranted = (one: string): boolean => history.sentClosed.has(one) && before.has(one) && isOpen(before.get(one)!)
+  return way.every((one) => isOpen(after.get(one)!)) && way.some((one) => !isOpen(wanted.get(one)!) && !isGranted(one))
 }
 
 /** For a path that the source lacks. */

@@ -83,6 +83,11 @@ export function leadsOut(snapshot: Snapshot, path: string): boolean {
   return false
 }
 
+/** Whether all users may read a file, or enter a directory. */
+export function isOpen({ kind, mode }: Entry): boolean {
+  return (mode & (kind === 'directory' ? 0o001 : 0o004)) !== 0
+}
+
 /** Whether a path is `directory` or below it. */
 export function isAtOrBelow(path: string, directory: string): boolean {
   return path === directory || path.startsWith(`${directory}/`)

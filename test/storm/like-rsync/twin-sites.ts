@@ -36,6 +36,8 @@ export interface AgentPair {
 export async function startPair(t: TestContext, uid: number, checkout?: string): Promise<AgentPair> {
   const cluster = await Cluster.open(t, checkout && resolve(checkout, 'dist/bundle/polycast.cjs'))
   fs.chownSync(cluster.directory, uid, uid)
+  // Below a closed directory no file could become readable by more users.
+  fs.chmodSync(cluster.directory, 0o755)
   const launcher = ['setpriv', `--reuid=${uid}`, `--regid=${uid}`, '--clear-groups', 'env', 'HOME=/nonexistent']
   const [sender, member] = await cluster.startAll(['sender', 'member'], (name) => ({
     flags: ['--tag', name === 'member' ? 'role=web' : 'role=worker'],

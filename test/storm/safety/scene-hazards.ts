@@ -1,6 +1,6 @@
 /** Finds the hazards of a situation from the disk alone. A send that has none of them is an everyday job, and must not be refused. */
 import { dirname, isAbsolute, join } from 'node:path/posix'
-import { isAlike, isAtOrBelow } from '../like-rsync/snapshots.ts'
+import { isAlike, isAtOrBelow, isOpen } from '../like-rsync/snapshots.ts'
 import type { Situation } from './visit.ts'
 
 /** The codes with which the send may be refused. */
@@ -21,6 +21,7 @@ export function hazardsIn(situation: Situation): string[] {
     'delete-removes-most': (isDeleting || isReplacing) && !isKnown && 2 * doomed.length > covered.length,
     'other-source': !isDeleting && doomed.some(({ author }) => author === 'other source'),
     'dest-not-writable': obstaclesIn(situation).length > 0,
+    'more-readable': [...tree.keys()].some((path) => isClosedOnlyAtSource(situation, path)),
     'link-dangles': [...tree.keys()].some((path) => isReplacedByDeadLink(situation, path)),
   }
   return Object.entries(found).flatMap(([code, isFound]) => (isFound ? code : []))
@@ -58,6 +59,11 @@ export function protectedIn({ before, top, tree, authorOf }: Situation): string[
     const isOpenAtSource = ((tree.get(name)?.mode ?? 0) & 0o200) !== 0
     return found?.kind === 'directory' && (found.mode & 0o200) === 0 && isOpenAtSource && authorOf(`${top}/${name}`, found) === 'machine'
   })
+}
+
+function isClosedOnlyAtSource({ before, top, tree }: Situation, path: string): boolean {
+  const [source, found] = [tree.get(path)!, before.get(`${top}/${path}`)]
+  return source.kind === 'directory' && found?.kind === 'directory' && !isOpen(source) && isOpen(found)
 }
 
 function isReplacedByDeadLink({ before, top, tree }: Situation, path: string): boolean {
