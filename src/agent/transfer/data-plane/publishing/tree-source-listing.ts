@@ -23,7 +23,7 @@ import { QuickFiles } from '../../sources/quick-files.ts'
 import { sentMode } from '../../sources/sent-mode.ts'
 import { sentTimeUs } from '../../sources/sent-time.ts'
 import { isGone, ListedFiles } from './tree-source-files.ts'
-import { targetOf } from './tree-source-links.ts'
+import { closedBitsOf, targetOf } from './tree-source-links.ts'
 
 export interface ListOptions extends Allowing {
   /** Whether each entry records its modification time. */
@@ -238,14 +238,14 @@ export class Listing {
     const target = await targetOf(full, [...this.#way, home], secretsIn)
     const behind = this.#system.lookAt(target)
     if (behind.isDirectory()) this.#way.push(home)
-    return this.#addAs(path, target, behind)
+    return this.#addAs(path, target, behind, closedBitsOf(target, home))
   }
 
   /**
-   * Adds an entry as the kind that `stats` shows.
+   * Adds an entry as the kind that `stats` shows, without the `closed` bits of its mode.
    * Returns the names in it for a directory, an empty list for other kinds, and undefined if its kind has changed meanwhile.
    */
-  async #addAs(path: string, full: string, stats: BigIntStats): Promise<readonly string[] | undefined> {
+  async #addAs(path: string, full: string, stats: BigIntStats, closed: number = 0): Promise<readonly string[] | undefined> {
     if (stats.isFile()) {
       // A file without a length may still have bytes, as in /proc.
       const isOpened = this.#options.isByStamps !== true || stats.size === 0n
@@ -253,11 +253,11 @@ export class Listing {
       if (file === undefined) return undefined
       // The file may have changed since `stats`.
       const { mode, mtimeNs } = this.files.list.looks.at(file) as Look
-      this.#addEntry('file', path, { mode: BigInt(mode), mtimeNs: BigInt(mtimeNs) }, this.files.list.bytesAt(file))
+      this.#addEntry('file', path, { mode: BigInt(mode & ~closed), mtimeNs: BigInt(mtimeNs) }, this.files.list.bytesAt(file))
     } else if (isStage(path, stats)) this.#leaveOut(path, 'a delivery to this machine stages its files in it')
     else if (stats.isDirectory()) {
       const names = this.#namesIn(full, stats)
-      this.#addEntry('directory', path, stats, 0)
+      this.#addEntry('directory', path, { mode: stats.mode & ~BigInt(closed), mtimeNs: stats.mtimeNs }, 0)
       this.#directories++
       this.directories.set(full, stats.ctimeNs)
       return names

@@ -96,6 +96,21 @@ test('links that lead outside stay links, or are replaced by their targets', asy
   assert.deepEqual((await chosen(source, { copiesLinks: true, rules: ['inner', 'folder/'] })).paths, ['file'])
 })
 
+test("a link's target that only its directory keeps private is copied as a private entry", async (t) => {
+  const folder = await folderFor(t)
+  for (const [name, mode] of Object.entries({ source: 0o755, open: 0o755, closed: 0o700, shared: 0o750 })) {
+    await mkdir(join(folder, name, 'sub'), { recursive: true })
+    await chmod(join(folder, name), mode)
+    if (name === 'source') continue
+    await writeFile(join(folder, name, 'key'), '')
+    await symlink(`../${name}/key`, join(folder, 'source', name))
+  }
+  await symlink('../closed/sub', join(folder, 'source/folder'))
+  const { tree } = await openTree(join(folder, 'source'), { ...OPTIONS, choice: { copiesLinks: true } })
+  const modes = (decodeTree(tree) as TreeEntry[]).map(({ path, mode }) => `${path} ${mode.toString(8)}`)
+  assert.deepEqual(modes, ['closed 600', 'folder 700', 'open 644', 'shared 640', 'sub 755'])
+})
+
 test("no copied link leads to a secured node's keys", async (t) => {
   const [data, source] = [await folderFor(t), await folderFor(t)]
   await writeFile(join(data, 'api-token'), 'secret')
