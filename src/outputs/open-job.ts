@@ -13,7 +13,7 @@ import { notWritable, OutputFailure } from './failures.ts'
 import { shownPath, type Job, type OutputHost } from './job.ts'
 import type { OutputSource } from './output-source.ts'
 import { followLinks } from './phases/entry-steps.ts'
-import { Entries } from './phases/planned-entries.ts'
+import { Entries, umaskFor } from './phases/planned-entries.ts'
 import { divideByChange, NONE_UNCHANGED } from './phases/unchanged.ts'
 import { findExcluded, readOld } from './phases/whole-directory.ts'
 import type { OutputRequest, Placing } from './placing.ts'
@@ -24,7 +24,7 @@ import { deliveredButSpared, spareEntries } from './spared.ts'
 
 /** How a content is to be written out. */
 export interface OutputOptions extends OutputRequest {
-  /** Permission bits that new files don't get, as umask(2). */
+  /** Permission bits that new files don't get, as umask(2). By default `umaskFor` decides. */
   umask?: number
   /** Called about once a second while another member has the destination's lock. It may throw to end the output. */
   onWait?: (member: string) => void
@@ -51,8 +51,8 @@ export async function withJob<T>(
   if (hindrance !== undefined) warnings.push(`${path} is updated file by file, because ${hindrance}`)
   // Replacing the directory whole would lose the spared paths.
   const placing = ordered.replace === true && (newer.length > 0 || hindrance !== undefined) ? inPlace(ordered) : ordered
-  const rights = await orderedRights(placing, options.umask ?? 0, path)
-  const entries = new Entries(source.totalBytes, tree, attributes)
+  const rights = await orderedRights(placing, options.umask ?? umaskFor(placing, attributes, tree !== undefined), path)
+  const entries = new Entries(source.totalBytes, tree, attributes, placing)
   const spared = isRoot(place) ? [...newer, ...(await sparedInRoot(place, entries, placing))] : newer
   spareEntries(entries, spared)
   const { similar = [], otherUsers = [], keepsNoList = false } = options

@@ -32,19 +32,23 @@ export interface Placing {
   hasSlash?: true
   /** For a release: the paths that are not shared any more, although the running release may link them. */
   unshared?: readonly string[]
+  /** The source is a URL, so the modes in its tree are only defaults, and the receiver's umask applies to them. */
+  hasNoModes?: true
+  /** The source is read with credentials, so its entries count as closed to all but their owner (private-source.ts). */
+  isPrivate?: true
   /** No file inherits set-uid, set-gid or capabilities from the one that it replaces. The receiver decides this, not the order. */
   isUnprivileged?: true
 }
 
 /**
- * The fields of a placing that only the checks for hazards read. An agent of 0.6.0 has no such checks, so it may ignore them, and they
- * have a signature of their own.
+ * The fields of a placing that an agent of 0.6.0 may ignore, so they have a signature of their own. It has no checks for hazards, and
+ * applies no umask.
  */
-export const CHECK_FIELDS = ['allow', 'sourceId', 'typedName', 'hasSlash', 'unshared'] as const
+export const CHECK_FIELDS = ['allow', 'sourceId', 'typedName', 'hasSlash', 'unshared', 'hasNoModes'] as const
 
 /** The attributes of the delivered file or directory itself at its source. Those of a directory's entries are in its tree. */
 export interface FileAttributes {
-  /** Permission bits. */
+  /** Permission bits, with the sticky bit of a directory. */
   mode: number
   /** Milliseconds since 1970. */
   modifiedAtMs: number

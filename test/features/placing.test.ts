@@ -1,7 +1,10 @@
 /** The flags of `polycast send` for placing files: their effects on members, and the refusals before anything is fetched. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { chmod, lstat, lutimes, mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Cluster, KIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
@@ -34,6 +37,7 @@ test('a sender and a member', async (t) => {
   await part('an impossible order is refused with its reason before a byte is fetched', refuses)
   await part('--mode, --owner, --group and --times say whose a file is, who may read it, and how old it is', setsRights)
   await part('the same flags hold for all that is in a directory', setsRightsInDirectory)
+  await part('a URL with a token arrives private, and a sticky directory stays sticky', staysClosed)
   await part('a directory keeps the files of the machine, --delete removes them, and --replace recreates it', keepsOrRemoves)
   await part('a used id is refused for another build of a directory or of an upload', refusesUsedId)
 })
@@ -94,6 +98,22 @@ async function setsRightsInDirectory({ cluster, member, send }: Bed): Promise<vo
   assert.equal(await modeOf(member.received('private')), 0o700, 'a private directory stays one')
   assert.equal((await send(path.join(cluster.directory, 'site'), '--dest', 'site')).code, 0)
   assert.equal(await modeOf(member.received('site')), 0o750, 'and one that others could enter does not close')
+}
+
+async function staysClosed({ cluster, member, send }: Bed, t: TestContext): Promise<void> {
+  const server = createServer((_request, response) => response.end('key')).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/tls.key?token=example`
+  assert.equal((await send(url, '--dest', 'plain')).code, 0)
+  assert.equal(await modeOf(member.received('plain')), 0o600)
+  const output = path.join(cluster.directory, 'got.key')
+  await member.api('POST', '/v1/gets?reply=end', { source: url, output })
+  assert.equal(await modeOf(output), 0o600)
+  const site = path.dirname(await cluster.file('site/index', Buffer.from('1')))
+  await chmod(site, 0o1777)
+  assert.equal((await send(site, '--dest', 'site')).code, 0)
+  assert.equal(await modeOf(member.received('site')), 0o1777)
 }
 
 async function keepsOrRemoves({ cluster, member, send }: Bed): Promise<void> {

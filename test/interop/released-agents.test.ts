@@ -291,8 +291,10 @@ test('the exclusion rules of an S3 prefix hold beside 0.2 agents', { skip: skipW
     assert.deepEqual(await send(sender, old, 'plain', order), ['done', ['by-ftp', 'own.log']])
   })
 
-  await t.test('an old receiver refuses exclusions, limits and dry runs', async () => {
-    const orders = [{ exclude: ['*.log'] }, { dryRun: true }, { placing: { delete: true, maxDelete: '0' } }]
+  await t.test('an old receiver refuses exclusions, limits, dry runs and a source with keys', async () => {
+    const placing = { delete: true, mode: '0644' }
+    // The last order has no mode, so its files would have to be private.
+    const orders = [{ placing, exclude: ['*.log'] }, { placing, dryRun: true }, { placing: { ...placing, maxDelete: '0' } }, {}]
     for (const result of await Promise.all(orders.map((more) => send(sender, old, 'plain', more))))
       assert.deepEqual(result, ['member-outdated', ['own.log']])
   })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 
@@ -35,6 +35,18 @@ test('an empty answer replaces the bytes of a file only if that is allowed', asy
   assert.equal(await readFile(output, 'utf8'), 'rows')
   assert.equal((await run(api, 'get', URL_A, '-o', output, '--allow', 'source-empty')).code, 0)
   assert.equal(await readFile(output, 'utf8'), '')
+})
+
+test('a file from a source with credentials is private, unless --mode says otherwise', async (t) => {
+  const api = await TestApi.open(t, ['n1', 'seed1'])
+  api.bed.cluster.source(URL_A, Buffer.from('key'))
+  const output = join(api.bed.directory, 'tls.key')
+  const modeAfter = async (...flags: string[]): Promise<number> => {
+    const { code, stderr } = await run(api, 'get', URL_A, '-o', output, '--header', 'Authorization: Bearer example', ...flags)
+    assert.equal(code, 0, stderr)
+    return (await stat(output)).mode & 0o777
+  }
+  assert.deepEqual([await modeAfter(), await modeAfter('--mode', '0644'), await modeAfter()], [0o600, 0o644, 0o600])
 })
 
 test('--overwrite without an output is refused', async (t) => {

@@ -16,6 +16,7 @@ import type { PathOutput } from './write-content.ts'
 /** The flags of `polycast get`. */
 export interface GetOptions extends SourceFlags {
   readonly output?: string
+  readonly mode?: string
   readonly digest?: string
   readonly allow?: GetOrder['allow']
   readonly priority?: Priority
@@ -41,6 +42,8 @@ export async function get(context: Context, given: string, options: GetOptions):
     throw await failure('usage', { reason: 'get takes --include and --exclude only for an hf:// source. send has them for any directory.' })
   if (options.overwrite === true && options.output === undefined)
     throw await failure('usage', { reason: '--overwrite needs -o, because the content otherwise stays in the store.' })
+  if (options.mode !== undefined && (options.output ?? '-') === '-')
+    throw await failure('usage', { reason: '--mode needs -o with a path.' })
   // Loaded only when needed, because a command has to start fast.
   const writing = options.output === undefined || options.output === '-' ? undefined : await import('./write-content.ts')
   const output = writing === undefined ? options.output : await writing.checkOutput(options.output ?? '')
@@ -60,8 +63,9 @@ export async function get(context: Context, given: string, options: GetOptions):
   }
   const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
   const absence = Absence.ofOrder(context, KEPT)
+  const placing = await writing.placingFor(order, options.mode)
   for (let fetch = 1; ; fetch++) {
-    const target = new writing.PathOutput(context.api, output, options.overwrite, options.allow)
+    const target = new writing.PathOutput(context.api, output, options.overwrite, placing)
     try {
       const end = await bring(context, order, signal, { show, follow: (id) => target.follow(id), absence })
       const code = await (end?.event === 'done'

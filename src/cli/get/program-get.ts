@@ -12,6 +12,10 @@ export function addGet(program: Command): void {
     .option('-o, --output <file>', 'write it to this path, as your user; - is standard output; by default it stays in the store')
     .option('--overwrite', 'also write into an existing directory; files are replaced anyway')
     .option('--no-overwrite', 'replace nothing')
+    .option(
+      '--mode <bits>',
+      'permission bits of the written files, such as 0644; by default those from a source with credentials have 0600',
+    )
     .option('--digest <digest>', 'check the bytes: sha256:… or blake3:…')
     .optionsGroup('The source:')
     .addOption(priorityFlag())

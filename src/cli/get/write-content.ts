@@ -1,10 +1,12 @@
 /**
  * Writes the content of a get to a path, with the rights and ownership of the user who runs the command.
  * It behaves like a shell: a device or a pipe is written to, a link is followed, and an existing file keeps its mode.
+ * The exception is a source with credentials, whose files are private.
  */
 import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
+import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { closing } from '../../outputs/disk/closing.ts'
 import { Directory } from '../../outputs/disk/directory.ts'
 import { isGuarded, trustedRealPath } from '../../outputs/disk/planted.ts'
@@ -12,7 +14,9 @@ import { errnoName, notWritable } from '../../outputs/failures.ts'
 import type { OutputHost } from '../../outputs/job.ts'
 import { nativePath } from '../../outputs/native-path.ts'
 import { writeOutput, type OutputMethod } from '../../outputs/output.ts'
+import type { Placing } from '../../outputs/placing.ts'
 import { plainName } from '../../outputs/plain-name.ts'
+import { modesOfSource } from '../../outputs/private-source.ts'
 import type { ApiClient } from '../client/api-client.ts'
 import { ApiSource, type FetchAgain } from './api-source.ts'
 import { ArrivingCopy } from './arriving-copy.ts'
@@ -52,6 +56,12 @@ export async function checkOutput(typed: string): Promise<string> {
   return isInto ? `${path}/` : path
 }
 
+/** The placing of a get's output. Errors: usage. */
+export async function placingFor(order: GetOrder, mode: string | undefined): Promise<Placing> {
+  if (mode !== undefined && !/^[0-7]{3,4}$/.test(mode)) throw await failure('usage', { reason: '--mode takes octal bits, such as 0640.' })
+  return { allow: order.allow ?? [], ...(mode === undefined ? modesOfSource(order) : { mode }) }
+}
+
 /** The output of a get at a path that `checkOutput` has returned. */
 export class PathOutput {
   /** False once bytes may have gone to a pipe or a device, which cannot take them back. */
@@ -59,12 +69,12 @@ export class PathOutput {
   readonly #api: ApiClient
   readonly #path: string
   readonly #mayReplace: boolean | undefined
-  readonly #allow: readonly string[]
+  readonly #placing: Placing
   readonly #early: EarlyFile
   readonly #copy: ArrivingCopy
 
-  constructor(api: ApiClient, path: string, mayReplace: boolean | undefined, allow: readonly string[] = []) {
-    this.#allow = allow
+  constructor(api: ApiClient, path: string, mayReplace: boolean | undefined, placing: Placing) {
+    this.#placing = placing
     this.#api = api
     this.#path = path
     this.#mayReplace = mayReplace
@@ -99,7 +109,7 @@ export class PathOutput {
       const attributes = { mode: source.treeBytes > 0 ? 0o777 : 0o666, modifiedAtMs: Date.now() }
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
       const { followCopy } = await import('../../agent/base/files/file-copy.ts')
-      const request = { overwrite, roots: ['/'], umask: process.umask(), attributes, isGet: true, placing: { allow: this.#allow } } as const
+      const request = { overwrite, roots: ['/'], umask: process.umask(), attributes, isGet: true, placing: this.#placing } as const
       await writeOutput(source, path, request, { ...HOST, followCopy })
       // The bytes were copied from the agent, also those of a file that was written early.
       return 'copy'

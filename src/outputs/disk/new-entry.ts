@@ -3,7 +3,7 @@
  * so all ways of writing follow the same rules.
  *
  * A new entry inherits the group, the default access control list and the labels of the directory that it is made in. An entry that
- * replaces another one gets these from the old entry instead, and its capabilities too. The umask of the process never applies.
+ * replaces another one gets these from the old entry instead, and its capabilities too. The mode is that of the rights, whatever the umask.
  */
 import * as fs from 'node:fs'
 import type { TreeEntry } from '../../core/content/tree.ts'

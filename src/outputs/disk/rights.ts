@@ -20,7 +20,7 @@ export interface OrderedRights {
   readonly mode: number | undefined
   readonly uid: number | undefined
   readonly gid: number | undefined
-  /** Bits that no new file gets. */
+  /** Bits that no entry gains. */
   readonly umask: number
   readonly isUnprivileged?: true
 }
@@ -99,7 +99,8 @@ export function rightsFor(
   // If the source once took away bits that the machine had chosen, and now has them again, the entry gets them back.
   const regained = mode & ~(delivered?.mode ?? mode) & (ownMode ?? 0)
   return {
-    mode: orderedMode ?? (isOfSource ? mode & ~ordered.umask : keptMode(mode, found.mode | regained, delivered?.mode)),
+    mode:
+      orderedMode ?? (isOfSource ? mode & (~ordered.umask | (found?.mode ?? 0)) : keptMode(mode, found.mode | regained, delivered?.mode)),
     ownMode,
     uid: ordered.uid ?? found?.uid,
     gid: ordered.gid ?? found?.gid,

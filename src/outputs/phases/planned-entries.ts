@@ -1,7 +1,7 @@
 /** The entries that a plan is made from. An output and its dry run get them in the same way. */
 import type { Tree, TreeEntry } from '../../core/content/tree.ts'
 import type { Paths } from '../disk/path-column.ts'
-import type { FileAttributes } from '../placing.ts'
+import type { FileAttributes, Placing } from '../placing.ts'
 
 /** An entry with its index in `Entries`, and the offset of its bytes in the content. */
 export interface PlannedEntry {
@@ -12,6 +12,16 @@ export interface PlannedEntry {
 
 const [PLANNED, SPARED, UNCHANGED] = [0, 1, 2]
 
+/** The mode that an entry counts as having at its source. */
+export function sourceMode(mode: number, { isPrivate }: Placing): number {
+  return isPrivate === true ? mode & ~0o077 : mode
+}
+
+/** The bits that the new entries of a content do not get. This process's umask applies only where the source has no modes. */
+export function umaskFor({ hasNoModes }: Placing, attributes: FileAttributes | undefined, isTree: boolean): number {
+  return hasNoModes === true || (attributes === undefined && !isTree) ? process.umask() : 0
+}
+
 /**
  * All entries of a content, in the order of its tree. The first is the destination itself, whose path is ''. An entry is planned unless it
  * was set aside as spared or as unchanged.
@@ -21,23 +31,27 @@ export class Entries implements Paths {
   readonly #top: TreeEntry
   readonly #tree: Tree | undefined
   readonly #roles: Uint8Array
+  readonly #placing: Placing
   /** The index after the one that was found last. */
   #next = 0
 
   /** A content without a tree is one file. */
-  constructor(totalBytes: number, tree: Tree | undefined, attributes: FileAttributes | undefined) {
+  constructor(totalBytes: number, tree: Tree | undefined, attributes: FileAttributes | undefined, placing: Placing = {}) {
     const time = attributes === undefined ? {} : { modifiedAtUs: Math.round(attributes.modifiedAtMs * 1000) }
     this.#top =
       tree === undefined
-        ? { kind: 'file', path: '', mode: attributes?.mode ?? 0o644, bytes: totalBytes, ...time }
-        : { kind: 'directory', path: '', mode: attributes?.mode ?? 0o755, bytes: 0, ...time }
+        ? { kind: 'file', path: '', mode: sourceMode(attributes?.mode ?? 0o644, placing), bytes: totalBytes, ...time }
+        : { kind: 'directory', path: '', mode: sourceMode(attributes?.mode ?? 0o755 & ~process.umask(), placing), bytes: 0, ...time }
     this.#tree = tree
+    this.#placing = placing
     this.count = 1 + (tree?.count ?? 0)
     this.#roles = new Uint8Array(this.count)
   }
 
   at(index: number): PlannedEntry {
-    return { entry: index === 0 ? this.#top : this.#tree!.at(index - 1), index, offset: this.offsetAt(index) }
+    const entry = index === 0 ? this.#top : this.#tree!.at(index - 1)
+    entry.mode = this.modeAt(index)
+    return { entry, index, offset: this.offsetAt(index) }
   }
 
   kindAt(index: number): TreeEntry['kind'] {
@@ -49,7 +63,7 @@ export class Entries implements Paths {
   }
 
   modeAt(index: number): number {
-    return index === 0 ? this.#top.mode : this.#tree!.modeAt(index - 1)
+    return index === 0 ? this.#top.mode : sourceMode(this.#tree!.modeAt(index - 1), this.#placing)
   }
 
   /** Where an entry's bytes begin. For the index after the last it is the content's end. */

@@ -58,6 +58,10 @@ const FEATURES = {
   'plan-hazards': 9,
   /** It keeps the excluded paths of a directory that it is to replace. Older agents would remove them. */
   'replace-spares': 9,
+  /** It keeps the files of a source with credentials private. */
+  isPrivate: 9,
+  /** It gives a directory the sticky bit of its source. Older agents refuse such a tree. */
+  'sticky-directories': 9,
   /** As a seed, it answers `inventory.retire`, and believes no other word that a machine has retired. */
   retirements: 9,
 } as const

@@ -64,10 +64,12 @@ export const placing: z.ZodType<Placing> = z.object({
   typedName: z.exactOptional(z.string().regex(/^[^/]{1,255}\/?$/)),
   hasSlash: z.exactOptional(z.literal(true)),
   unshared: z.exactOptional(z.array(z.string().max(4096)).max(256).readonly()),
+  hasNoModes: z.exactOptional(z.literal(true)),
+  isPrivate: z.exactOptional(z.literal(true)),
 } satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
 
 export const fileAttributes: z.ZodType<FileAttributes> = z.object({
-  mode: z.number().int().min(0).max(0o777),
+  mode: z.number().int().min(0).max(0o1777),
   modifiedAtMs: z.number().min(Number.MIN_SAFE_INTEGER).max(Number.MAX_SAFE_INTEGER),
   hasSeveralSources: z.exactOptional(z.literal(true)),
 })

@@ -8,12 +8,14 @@ import { z } from 'zod'
 import { isUnnumbered } from '../../cluster/calls/compat/unnumbered-orders.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
-import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
+import { STICKY } from '../../../outputs/disk/permissions.ts'
+import { CHECK_FIELDS, type FileAttributes, type Placing } from '../../../outputs/placing.ts'
 import type { Steps } from './rolling/steps.ts'
 
 interface Flagged {
   readonly placing?: Placing
   readonly steps?: Steps
+  readonly attributes?: FileAttributes
 }
 
 /** The fields that an order has in its `placing` and its `steps`, without those that an older agent may ignore. */
@@ -24,7 +26,8 @@ export function flagsOf({ placing, steps }: Flagged) {
 
 /** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
 export function featuresOf(order: Flagged): Feature[] {
-  const flags = flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+  const flags: Feature[] = flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+  if (((order.attributes?.mode ?? 0) & STICKY) !== 0) flags.push('sticky-directories')
   return order.placing?.replace === true && order.placing.spare !== undefined ? [...flags, 'replace-spares'] : flags
 }
 

@@ -154,7 +154,7 @@ export const sendOrder = z.strictObject({
   ...choiceFields,
   uploaded: optional(
     z
-      .strictObject({ mode: z.int().min(0).max(0o777), modifiedAtMs: z.number().min(-8.64e15).max(8.64e15) })
+      .strictObject({ mode: z.int().min(0).max(0o1777), modifiedAtMs: z.number().min(-8.64e15).max(8.64e15) })
       .describe('the source is a content that the caller has uploaded from a path with these attributes; `exclude` has all its rules'),
   ),
   typedSource: optional(

@@ -231,7 +231,7 @@ export class RunningGet implements Get {
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
     this.#lastWork = `the disk of ${output}`
     // From here on the get cannot be cancelled. A client that cancels now is told that the output is there.
-    const request = { overwrite, isGet: true, placing: { allow: this.#record.allow ?? [] } } as const
+    const request = { overwrite, isGet: true, placing: { ...this.#record.modes, allow: this.#record.allow ?? [] } } as const
     const written = output === undefined ? undefined : await dataPlane.output(info.id, output, request)
     const warnings = [...(acquired.warnings ?? []), ...(written?.files?.warnings ?? [])]
     return {

@@ -6,6 +6,7 @@
  * have put something else at the output path.
  */
 import { isAbsolute, resolve } from 'node:path'
+import { modesOfSource } from '../../../../outputs/private-source.ts'
 import { limitFor } from '../../../../core/lib/priority.ts'
 import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
@@ -56,7 +57,7 @@ export class Gets {
     const record: GetRecord = {
       id: order.id ?? newId('get', this.#parts.clock.now()),
       source: withoutHeaders(source),
-      ...(order.output === undefined ? {} : { output: resolve(order.output) }),
+      ...(order.output === undefined ? {} : { output: resolve(order.output), modes: modesOfSource(order) }),
       ...(order.overwrite === undefined ? {} : { overwrite: order.overwrite }),
       ...(digest === undefined ? {} : { digest: digest.text }),
       ...(order.priority && { priority: order.priority }),

@@ -1,4 +1,5 @@
 /** The records of a node's ledger, and its limits. */
+import type { SourceModes } from '../../../../outputs/private-source.ts'
 import type { z } from 'zod'
 import type { Priority } from '../../../../core/lib/priority.ts'
 import type { Lead } from '../../../../core/delivery/lead.ts'
@@ -58,6 +59,8 @@ export interface GetRecord {
   isFresh: boolean
   mayBeStale?: boolean
   allow?: readonly string[]
+  /** For a get with an output. Earlier versions left this out. */
+  modes?: SourceModes
   /** Whether a client is waiting for the get, in which case a restart ends it. Earlier versions left this out. */
   isAttended?: boolean
   createdAt: number

@@ -11,7 +11,7 @@ import { createEntryInPool } from '../../../../outputs/disk/new-entry.ts'
 import { orderedRights, rightsFor } from '../../../../outputs/disk/rights.ts'
 import { NOT_TO_THEM, notWritable } from '../../../../outputs/failures.ts'
 import { nativePath } from '../../../../outputs/native-path.ts'
-import { Entries } from '../../../../outputs/phases/planned-entries.ts'
+import { Entries, umaskFor } from '../../../../outputs/phases/planned-entries.ts'
 import { rightsOver } from '../../../../outputs/phases/step-rules.ts'
 import { errnoOf, rethrow } from '../../../base/errno.ts'
 import { fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
@@ -52,8 +52,8 @@ export async function checkFile(content: OrderContent, name: string, dest: strin
 async function writeCopy(content: OrderContent, contentId: string, path: string, dest: string): Promise<void> {
   const { placing, record } = content
   const totalBytes = content.progress.totalBytes!
-  const { entry } = new Entries(totalBytes, undefined, record.attributes).at(0)
-  const ordered = await orderedRights(placing, 0, dest)
+  const { entry } = new Entries(totalBytes, undefined, record.attributes, placing).at(0)
+  const ordered = await orderedRights(placing, umaskFor(placing, record.attributes, false), dest)
   const terms = { rights: ordered, attributes: record.attributes, before: await deliveredRecords(content.parts).read(dest) }
   const found = await lookAt(nativePath(dest))
   const replaces = found?.kind === 'file' ? nativePath(dest) : undefined

@@ -55,6 +55,8 @@ export async function sameOrder(parts: Parts, known: Delivery | Promise<Delivery
     unshared: _unshared,
     sourceId: _sourceId,
     typedName: _typedName,
+    hasNoModes: _hasNoModes,
+    isPrivate: _isPrivate,
     ...placing
   } = recorded
   if (!isSameChoice(order, choice) || !isSameHubChoice(order.hub, parts.ledger.orders.get(id)?.source))

@@ -2,6 +2,7 @@
 import { posix } from 'node:path'
 import { sourceIdOf } from '../../../../outputs/hazards/source-lineage.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
+import { modesOfSource } from '../../../../outputs/private-source.ts'
 import { placingOf } from '../allowed-hazards.ts'
 import { releaseChecks } from '../destinations/release-dest.ts'
 import type { SendOrder } from '../order-requests.ts'
@@ -14,7 +15,14 @@ export function placingWithSource(order: SendOrder): Placing | undefined {
   // The login and the query of a URL may be secrets, and a signature is new each time.
   const place = isPath ? placeOf(typed, order.sources) : (sourceKey ?? typed.replace(/\/\/[^/]*@/, '//').replace(/[?#].*/s, ''))
   const typedName = isPath ? nameIfMisread(order, typed) : undefined
-  return { ...placingOf(order), ...releaseChecks(order), sourceId: sourceIdOf(place), ...(typedName !== undefined && { typedName }) }
+  // An order that names a mode needs none from its source, so older agents can take it too.
+  return {
+    ...placingOf(order),
+    ...releaseChecks(order),
+    ...(order.placing?.mode === undefined && modesOfSource(order)),
+    sourceId: sourceIdOf(place),
+    ...(typedName !== undefined && { typedName }),
+  }
 }
 
 /** Several sources are known by their directory, or by all of their directories if they lie in more than one. */

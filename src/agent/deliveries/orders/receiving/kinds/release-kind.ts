@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import { Tree, TREE_MEDIA_TYPE } from '../../../../../core/content/tree.ts'
 import { isWireError } from '../../../../../core/wire/wire-error.ts'
+import { sourceMode, umaskFor } from '../../../../../outputs/phases/planned-entries.ts'
 import type { PlacedFiles } from '../../../../../outputs/placing.ts'
 import { RELEASES } from '../../../../../outputs/release-links.ts'
 import { findTreeBytes } from '../../../../../outputs/tree-bytes.ts'
@@ -102,7 +103,13 @@ function samplesOf(content: OrderContent, { contentId, isTree }: ReleaseOrder, t
     if (isWireError(tree)) throw fail('content-damaged', { id: contentId, reason: tree.message })
     const first = tree.indexOf(path)
     if (first === undefined) return
+    const { placing, record } = content
+    const umask = umaskFor(placing, record.attributes, isTree)
     for (let index = first; index < tree.endOf(first); index++)
-      yield { ...tree.at(index), pieces: content.pieces(contentId, tree.offsetAt(index), tree.offsetAt(index + 1)) }
+      yield {
+        ...tree.at(index),
+        mode: sourceMode(tree.modeAt(index), placing) & ~umask,
+        pieces: content.pieces(contentId, tree.offsetAt(index), tree.offsetAt(index + 1)),
+      }
   }
 }
