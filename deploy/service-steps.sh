@@ -8,6 +8,12 @@ make_user_and_data_directory() {
     useradd --system --gid polycast --home-dir /var/lib/polycast --no-create-home --shell /usr/sbin/nologin polycast
   # The directory exists before the first start, so that `polycast init` as root gives its files to the service's user.
   [ -d /var/lib/polycast ] || install -d -o polycast -g polycast /var/lib/polycast
+  # The configuration may hold passwords, so only root and the service read it. systemd gives the data directory to the service's group,
+  # also if an operator has changed that group. A file whose mode or owner the operator has set stays as it is.
+  if [ "$(stat -c '%u %g %a' /etc/polycast/agent.yaml 2> /dev/null)" = '0 0 644' ]; then
+    chgrp --reference=/var/lib/polycast/ /etc/polycast/agent.yaml
+    chmod 640 /etc/polycast/agent.yaml
+  fi
 }
 
 # In a container or a chroot, systemd may not be running. The command in the arguments is then left out.

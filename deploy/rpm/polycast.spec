@@ -56,7 +56,7 @@ mention_kept_data
 %files
 %defattr(-,root,root,-)
 %dir /etc/polycast
-%config(noreplace) /etc/polycast/agent.yaml
+%config(noreplace) %verify(not mode group) /etc/polycast/agent.yaml
 /usr/bin/polycast
 /usr/lib/polycast
 /usr/lib/systemd/system/polycast.service

@@ -27,6 +27,7 @@ test('the deb on an empty Debian, under its systemd', ON_DEBIAN, async (t) => {
 
   await machine.must(`dpkg -i ${first}; dpkg --verify polycast`)
   assert.equal(await state(), 'enabled active', await journal())
+  assert.equal(await machine.must(`stat -c "%U %G %a" ${configuration}`), 'root polycast 640\n')
   const status = await machine.must(`cat /proc/${await show('MainPID')}/status /proc/${await show('MainPID')}/maps`)
   for (const sign of [/^Uid:\t[1-9]/m, /^CapBnd:\t0+400$/m, /^NoNewPrivs:\t1$/m, /^Seccomp:\t2$/m, /\/usr\/lib\/polycast\/koffi\.node$/m])
     assert.match(status, sign)
@@ -96,6 +97,7 @@ test('when rpm installs, upgrades and removes the package, the service follows a
   assert.equal(await state(), 'enabled active\n')
   await machine.must(`cmp /usr/bin/polycast /mnt/polycast-${VERSION}; echo 'name: edited' >> ${configuration}`)
   assert.equal(await machine.must('stat -c "%U %a" /usr/bin/polycast /var/lib/polycast'), 'root 755\npolycast 755\n')
+  assert.equal(await machine.must(`stat -c "%U %G %a" ${configuration}`), 'root polycast 640\n')
 
   await rpm(`--upgrade ${next}`)
   assert.equal(await state(), 'enabled active\n')

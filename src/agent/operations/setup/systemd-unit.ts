@@ -78,9 +78,10 @@ export function settingsOfUnit(shown: string): AgentSettings | undefined {
 export async function installService(command: readonly string[] = ownCommand()): Promise<string[]> {
   try {
     await run('systemd-sysusers', '--inline', 'u polycast - "Polycast agent" /var/lib/polycast')
-    const files = { [SYSTEM_CONFIG]: await shipped('agent.yaml'), [UNIT_FILE]: unitFor(await shipped(UNIT), command) }
     const written: string[] = []
-    for (const [file, text] of Object.entries(files)) if (await createFile(file, text)) written.push(file)
+    // The configuration may come to hold passwords, so only root and the service read it.
+    if (await createFile(SYSTEM_CONFIG, await shipped('agent.yaml'), 'polycast')) written.push(SYSTEM_CONFIG)
+    if (await createFile(UNIT_FILE, unitFor(await shipped(UNIT), command))) written.push(UNIT_FILE)
     await run('systemctl', 'daemon-reload')
     return written
   } catch (error) {
@@ -142,13 +143,15 @@ async function canOthersRun(): Promise<boolean> {
 
 /**
  * Creates a file atomically, or returns false if it exists. Modes are set explicitly, so that the service can read it whatever the umask.
+ * With a `group`, no other user can read it.
  */
-async function createFile(file: string, text: string): Promise<boolean> {
+async function createFile(file: string, text: string, group?: string): Promise<boolean> {
   if ((await mkdir(dirname(file), { recursive: true })) !== undefined) await chmod(dirname(file), 0o755)
   const draft = `${file}.${process.pid}.tmp`
   try {
     await writeFile(draft, text, { flush: true })
-    await chmod(draft, 0o644)
+    if (group !== undefined) await run('chgrp', group, draft)
+    await chmod(draft, group === undefined ? 0o644 : 0o640)
     await link(draft, file)
     return true
   } catch (error) {
