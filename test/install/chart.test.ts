@@ -49,7 +49,8 @@ const EVERYTHING = [
   'seeds={"replicas":5,"config":{"discovery":false,"tags":{"zone":"eu"}},"storageClassName":"fast","tolerations":[{"key":"k"}]}',
 ]
 
-const VARIANTS = [[], EVERYTHING, [...EVERYTHING, 'secured=true', 'engines="undo"'], ['seeds.replicas=0', 'engines="none"']]
+const WITHOUT_SEEDS = ['insecure=true', 'seeds.replicas=0']
+const VARIANTS = [[], EVERYTHING, [...EVERYTHING, 'insecure=true', 'engines="undo"'], [...WITHOUT_SEEDS, 'engines="none"']]
 
 test('the manifests follow the schemas of the Kubernetes API, whatever is set', WITH_HELM, async () => {
   await runProgram(HELM, ['lint', '--strict', CHART, '--set', 'image.repository=polycast'])
@@ -85,9 +86,9 @@ test('ports reach the services, the scheduler and setup, also from config', WITH
     )
     assert.match(containers[0]!.command!.join(' '), /SEEDS_SERVICE_HOST:\?}]:7846,.*AGENTS_SERVICE_HOST:\?}]:7846/)
     assert.equal(manifests.find(({ metadata }) => metadata.name === 'join-polycast-seeds')!.spec!.ports![0]!.port, 7846)
-    assert.deepEqual(initContainers![0]!.args, ['--mirror', '127.0.0.1:5002', '--runtime', 'k3s'])
+    assert.deepEqual(initContainers!.at(-1)!.args, ['--mirror', '127.0.0.1:5002', '--runtime', 'k3s'])
   }
-  assert.equal(podOf(await render('config.mirror="off"'), 'DaemonSet').initContainers, undefined)
+  assert.equal(podOf(await render('insecure=true', 'config.mirror="off"'), 'DaemonSet').initContainers, undefined)
   const besideMetalLb = ['template', CHART, '--set=image.repository=polycast', '--api-versions=metallb.io/v1beta1']
   await assert.rejects(runProgram(HELM, besideMetalLb), /MetalLB uses port 7946/)
   await runProgram(HELM, [...besideMetalLb, '--set=ports.gossip=7846'])
@@ -109,7 +110,7 @@ test("the agent listens in the family of its pod's address, and config overrides
   const cluster = await Cluster.open(t)
   await putFile(path.join(cluster.directory, 'polycast'), '#!/bin/sh\necho $POLYCAST_BIND $POLYCAST_METRICS_BIND $POLYCAST_JOIN', 0o755)
   const variables = async (address: string, ...settings: string[]): Promise<string> => {
-    const [, ...args] = podOf(await render('seeds.replicas=0', ...settings), 'DaemonSet').containers[0]!.command!
+    const [, ...args] = podOf(await render(...WITHOUT_SEEDS, ...settings), 'DaemonSet').containers[0]!.command!
     const env = { PATH: cluster.directory, POLYCAST_ADVERTISE: address, JOIN_POLYCAST_AGENTS_SERVICE_HOST: address }
     return (await runProgram('/bin/sh', args, { env })).trim()
   }
@@ -149,7 +150,10 @@ test('a pod is ready only with a seed, and a hung one is killed within a minute'
     [0, 0],
     [3, 1],
   ]) {
-    const { readinessProbe, livenessProbe: live } = podOf(await render(`seeds.replicas=${replicas}`), 'DaemonSet').containers[0]!
+    const { readinessProbe, livenessProbe: live } = podOf(
+      await render(`insecure=${replicas === 0}`, `seeds.replicas=${replicas}`),
+      'DaemonSet',
+    ).containers[0]!
     assert.equal(readinessProbe!.httpGet!.path, `/readyz?members=2&seeds=${seeds}`)
     assert.ok(live!.periodSeconds + live!.failureThreshold * live!.timeoutSeconds + live!.terminationGracePeriodSeconds <= 50)
   }
@@ -158,7 +162,37 @@ test('a pod is ready only with a seed, and a hung one is killed within a minute'
 test('wrong values are refused by name', WITH_HELM, async () => {
   await assert.rejects(render('image.repository=""'), /Set image\.repository/)
   await assert.rejects(render('seeds.replica=3'), /additional propert.*replica/i)
-  await assert.rejects(render('secured=true', 'seeds.replicas=0'), /A secured cluster needs a seed/)
+  await assert.rejects(render('seeds.replicas=0'), /A secured cluster needs a seed/)
+})
+
+test('only insecure=true opens a cluster, and the values of an unsecured release have to choose', WITH_HELM, async () => {
+  const isOpen = async (...settings: string[]): Promise<boolean> =>
+    /^insecure: true/m.test((await render(...settings)).find(({ kind }) => kind === 'ConfigMap')!.data!['agents.yaml']!)
+  for (const earlier of ['secured=false', 'gossipKeySecret="mine"']) {
+    await assert.rejects(render(earlier), /Set insecure=false to secure it, or insecure=true/)
+    assert.deepEqual([await isOpen(earlier, 'insecure=false'), await isOpen(earlier, 'insecure=true')], [false, true])
+  }
+  assert.deepEqual([await isOpen(), await isOpen('secured=true', 'tokenSecret="mine"')], [false, false])
+  await assert.rejects(render('secured=true', 'insecure=true'), /contradict/)
+})
+
+test("neither the chart nor the plain manifests hold a secret, and no agent's container gets a token", WITH_HELM, async () => {
+  assert.deepEqual(await render(), await render())
+  const plain = manifestsIn(readFileSync(path.join(CHART, '../../kubernetes/polycast.yaml'), 'utf8'))
+  for (const manifests of [plain, await render('nodes.forgetDeleted=true')]) {
+    assert.doesNotMatch(JSON.stringify(manifests), /insecure|"ServiceAccount","name":"default"/)
+    assert.deepEqual(
+      manifests.flatMap(({ kind, data }) => (kind === 'Secret' ? [data] : [])),
+      [undefined, undefined],
+    )
+    for (const kind of ['DaemonSet', 'StatefulSet']) {
+      const { containers, volumes, automountServiceAccountToken } = podOf(manifests, kind)
+      const mounted = volumes.filter(({ name }) => containers[0]!.volumeMounts.some((mount) => mount.name === name))
+      assert.deepEqual([automountServiceAccountToken, mounted.filter((one) => (one.secret ?? one.projected) !== undefined)], [false, []])
+    }
+    const ofNodes = JSON.stringify(podOf(manifests, 'DaemonSet'))
+    assert.deepEqual([/node-token/.test(ofNodes), /seed-token|serviceAccountName/.test(ofNodes)], [true, false])
+  }
 })
 
 test('the chart names its image by a tag, a digest or both', WITH_HELM, async () => {

@@ -39,17 +39,25 @@ test('the containers run commands that there are, with options that they have', 
   mkdirSync(path.join(node, 'etc/docker'), { recursive: true })
   writeFileSync(path.join(node, 'etc/docker/daemon.json'), '{}')
   const { version } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as { version: string }
+  const run = (args: readonly string[], variables: object): unknown =>
+    execFileSync(process.execPath, [MAIN, ...args], {
+      env: { PATH: process.env['PATH'], POLYCAST_DATA: path.join(node, 'data'), POLYCAST_NAME: 'node', ...variables },
+      stdio: 'pipe',
+    })
+  // The agents' options are valid only on a secured machine, which their init containers see to.
+  run(['init'], {})
   for (const { spec } of manifests) {
     const { containers = [], initContainers = [] } = spec?.template?.spec ?? {}
     for (const { image, args, env = [] } of [...initContainers, ...containers]) {
       assert.equal(image, `polycast:${version}`)
-      if (args === undefined) continue
+      // A command of `kubernetes` has no dry run. test/packages runs it in its pod.
+      if (args === undefined || args[0] === 'kubernetes') continue
       const variables = Object.fromEntries(env.map(({ name }) => [name, name === 'POLYCAST_ADVERTISE' ? '192.0.2.1' : 'node']))
       const command = [
-        ...args.map((arg) => (arg === '/host' ? node : arg.replace('$(JOIN_SERVICE_HOST)', '192.0.2.2'))),
+        ...args.map((arg) => (arg === '/host' ? node : arg.replaceAll(/\$\(\w+_SERVICE_HOST\)/g, '192.0.2.2'))),
         args[0] === 'agent' ? '--print-config' : '--dry-run',
       ]
-      execFileSync(process.execPath, [MAIN, ...command], { env: { PATH: process.env['PATH'], ...variables }, stdio: 'pipe' })
+      run(command, variables)
     }
   }
 })

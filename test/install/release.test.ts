@@ -95,6 +95,6 @@ test('when the packages are intact and of one version, they are published with i
 })
 
 test('from the packed chart, helm renders the same manifests as from its folder', WITH_HELM, async () => {
-  const render = (chart: string): Promise<string> => runProgram(HELM, ['template', chart, '--set=image.repository=p,gossipKeySecret=key'])
+  const render = (chart: string): Promise<string> => runProgram(HELM, ['template', chart, '--set=image.repository=p'])
   assert.equal(await render(await packChart(ROOT, VERSION, scratch)), await render(CHART))
 })

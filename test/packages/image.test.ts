@@ -79,7 +79,7 @@ async function runPods(host: EngineHost): Promise<void> {
   await putFile(host.at(`${NODE_ROOT}/etc/ssl/certs/ca-certificates.crt`), '# of the node\n')
   await putFile(host.at(`${NODE_ROOT}/etc/polycast/engines/other/ca.crt`), '# of an engine\n')
   const settings = ['agents.destRoots=["/srv/app"]', 'ports={"gossip":7846,"swarm":7847,"http":7848}']
-  const installed = await render(...settings)
+  const installed = await render(...settings, 'insecure=true')
   await pods.start('polycast-seeds-0', installed)
   assert.equal(await pods.isReady('polycast-seeds-0'), false)
   await pods.start('node', installed)
@@ -101,18 +101,29 @@ async function runPods(host: EngineHost): Promise<void> {
   await inSeed('deliveries', 'follow', id)
   await stopped
   const key = installed.filter(({ kind }) => kind === 'Secret')
-  const upgraded = await render(...settings, `image.tag="${NEXT_VERSION}"`, 'engines="undo"', 'gossipKeySecret="polycast-gossip"')
+  const upgraded = await render(
+    ...settings,
+    'insecure=true',
+    `image.tag="${NEXT_VERSION}"`,
+    'engines="undo"',
+    'gossipKeySecret="polycast-gossip"',
+  )
   await pods.start('node', [...upgraded, ...key])
   await until('the new version is a member', async () => (await members()).some(({ version }) => version === NEXT_VERSION))
   assert.equal(readFileSync(engine, 'utf8'), '{}\n')
   await Promise.all(['node', 'polycast-seeds-0'].map((pod) => host.stop(pod)))
 
-  const secured = await render(...settings, 'secured=true')
+  // There is no API server here, so the test creates the cluster and fills the secrets. older-chart.test.ts has the seeds do that.
+  const secured = await render(...settings)
+  const volume = '--volume=/root/claims/polycast-seeds-0:/var/lib/polycast'
+  const init = ['init', '--name=polycast-seeds-0', '--address=192.0.2.10:7847']
+  await succeed(host.run('env', ...PODMAN_RUN, '--network=host', volume, `polycast:${VERSION}`, ...init))
   await pods.start('polycast-seeds-0', secured)
-  assert.ok(await pods.isReady('polycast-seeds-0'))
-  const tokenFor = async (role: string) => btoa((await inSeed('token', 'create', '--role', role, '--group', `${role}s`)).split(' ').at(-1)!)
-  const data = { node: await tokenFor('node'), seed: await tokenFor('seed') }
-  const complete = [...secured, { kind: 'Secret', metadata: { name: 'polycast-tokens' }, data } satisfies Manifest]
+  const secretFor = async (role: string): Promise<Manifest> => {
+    const { token } = JSON.parse(await inSeed('token', 'create', '--json', '--role', role, '--group', `${role}s`)) as { token: string }
+    return { kind: 'Secret', metadata: { name: `polycast-${role}-token` }, data: { token: btoa(token) } }
+  }
+  const complete = [await secretFor('node'), await secretFor('seed'), ...secured]
   await putFile(engine, 'no JSON')
   const [, said] = await Promise.all(['polycast-seeds-1', 'node'].map((pod) => pods.start(pod, complete)))
   assert.match(said!, /setup has failed/)

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { after, test } from 'node:test'
 import { BuiltPackages } from '../install/testing/built-packages.ts'
 import { ROOT, VERSION } from '../install/testing/versions.ts'
-import { AT_SEED, blockOf, Kube, ROLLED_OUT, runOn, UPGRADE } from '../kubernetes/testing/kube.ts'
+import { AT_SEED, blockOf, Kube, ROLLED_OUT, runOn, TOKENS, UPGRADE } from '../kubernetes/testing/kube.ts'
 
 const LAST_RELEASE = { commit: '80253fad', version: '0.2.0' }
 
@@ -19,16 +19,18 @@ test('an older release on real kubelets, with Helm 3', async (t) => {
   // The old chart runs today's image. released-agents.test.ts has the old agents.
   for (const tag of [version, VERSION]) await kube.run('load', `polycast:${tag}`, await built.image(VERSION))
   spawnSync('sh', ['-c', `git archive ${commit} deploy/helm | tar -xC "$0"`, kube.directory], { cwd: ROOT })
-  const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=1'
+  const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=2'
   const sendToAll = async (dest: string): Promise<void> => {
-    await kube.until(`[ $(${AT_SEED} members | grep -cw alive) = 3 ]`)
-    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --no-here --dest ${dest}`), /2 of 2 members have/)
+    await kube.until(`[ $(${AT_SEED} members | grep -cw alive) = 4 ]`)
+    assert.match(await kube.shell(`${AT_SEED} send /bin/busybox --to all --no-here --dest ${dest}`), /3 of 3 members have/)
   }
 
-  await t.test("an upgrade from the last release's chart keeps the seed's volume and the delivered files", async () => {
+  await t.test("an upgrade from the last release's chart keeps the seeds' volumes and the delivered files", async () => {
     await kube.shell(`helm install polycast ~/deploy/helm/polycast -n polycast --create-namespace ${values}; ${ROLLED_OUT}`)
     await sendToAll('before')
-    await kube.shell(`${UPGRADE} ${values}; ${ROLLED_OUT}`)
+    for (const flags of [values, '--reuse-values'])
+      assert.match(await kube.shell(`! ${UPGRADE} ${flags} 2>&1`), /Set insecure=false to secure it, or insecure=true/)
+    await kube.shell(`${UPGRADE} ${values},insecure=true; ${ROLLED_OUT}`)
     await sendToAll('after')
     assert.equal(await kube.run('on', 'n2', 'ls', '/var/lib/polycast/files'), 'after\nbefore\n')
   })
@@ -45,14 +47,49 @@ test('an older release on real kubelets, with Helm 3', async (t) => {
   })
 
   await t.test("the manual's commands secure the cluster, and its machines keep their names", async () => {
-    await kube.shell(blockOf('Secure the cluster'))
+    await kube.shell(blockOf('A cluster that is not secured'))
     await sendToAll('secured')
     assert.match(await kube.shell(`${AT_SEED} members --certificates`), /^n1 +alive .*\d{4}-\d\d-\d\d/m)
   })
 
-  await t.test('when the chart is set back to its unsecured values, the seed stays secured and says so', async () => {
-    await kube.shell(`${UPGRADE} ${values}`)
-    const said = await kube.until("k logs polycast-seeds-0 -c agent | grep 'is in a secured cluster, although'")
-    assert.match(said, /\/var\/lib\/polycast\/trust/)
+  await t.test('a secured release refuses to become insecure', async () => {
+    assert.match(await kube.shell(`! ${UPGRADE} ${values},insecure=true 2>&1`), /This release is secured/)
+  })
+
+  const authority = (): Promise<string> => kube.run('on', 'n2', 'cat', '/var/lib/polycast/trust/authorities.pem')
+  const first = await authority()
+
+  await t.test('the first seed and a node lose their disks, and take their names back in the same cluster', async () => {
+    const disk = '$(kubectl get pv $(k get pvc data-polycast-seeds-0 -o jsonpath={.spec.volumeName}) -o jsonpath={.spec.hostPath.path})'
+    await kube.shell(`rm -r ${disk}/trust ${disk}/records ${disk}/gossip; k delete pod polycast-seeds-0`)
+    await kube.run('on', 'n2', 'rm', '-r', '/var/lib/polycast/trust', '/var/lib/polycast/gossip')
+    await kube.shell('k delete pod -l app.kubernetes.io/component=agents --field-selector spec.nodeName=n2')
+    await kube.until('k wait --for condition=Ready pod --all --timeout 5s')
+    await sendToAll('replaced')
+    assert.equal(await authority(), first)
+  })
+
+  await t.test(
+    'manifests that are rendered and applied twice over the kept volumes continue the cluster, and keep its tokens',
+    async () => {
+      await kube.shell('helm uninstall polycast -n polycast; k wait --for delete pod --all --timeout 3m')
+      const apply = `helm template polycast deploy/helm/polycast -n polycast ${values},seeds.storage=$size | kubectl apply -f -`
+      const size = 'size=$(k get pvc data-polycast-seeds-0 -o jsonpath={.spec.resources.requests.storage})'
+      await kube.shell(`${size}; ${apply}; ${ROLLED_OUT}`)
+      const tokens = await kube.shell(TOKENS)
+      await kube.shell(`${size}; ${apply}`)
+      await sendToAll('again')
+      assert.deepEqual([await authority(), await kube.shell(TOKENS)], [first, tokens])
+    },
+  )
+
+  await t.test("the plain manifests make a new secured cluster over the nodes' directories, and keep the files", async () => {
+    await kube.shell(`k delete ds,statefulset,service --all; k wait --for delete pod --all --timeout 3m; k delete pvc --all
+      rm -r ~/disks/*; kubectl patch pv disk-1 -p '{"spec":{"claimRef":null}}'
+      sed 's|image: polycast|image: registry.example.com/polycast|' deploy/kubernetes/polycast.yaml | kubectl apply -f -
+      k rollout status daemonset/polycast`)
+    assert.match(await kube.shell('k exec seed-0 -- polycast send /bin/busybox --to n1,n2 --dest plain'), /2 of 2 members have/)
+    assert.notEqual(await authority(), first)
+    assert.match(await kube.run('on', 'n2', 'ls', '/var/lib/polycast/files'), /^before\nplain$/m)
   })
 })

@@ -9,12 +9,11 @@ image:
   # Names of secrets.
   pullSecrets: []
 
-# true: members prove who they are and all traffic is encrypted. Pods then join with the tokens in tokenSecret.
-# false: only gossip is encrypted. Whoever reaches the swarm port can read contents and order deliveries.
-secured: false
-# With secured: the secret with the keys `node` and `seed`. You make it once the first seed runs; helm prints the command.
-tokenSecret: polycast-tokens
-# Without secured: a secret whose `key` is a line of `polycast keygen`. The chart makes one if this is empty.
+# The cluster is secured unless this is true: members prove who they are, and all traffic is encrypted.
+# true: only gossip is encrypted. Every pod and machine that reaches the swarm port can read contents and order deliveries.
+# An upgrade of a release that is not secured needs true, or false to secure it.
+insecure: null
+# With insecure: a secret whose `key` is a line of `polycast keygen`. The chart makes one if this is empty.
 # Name your own with Argo CD or `helm template`, which would make a new key at each run.
 gossipKeySecret: ''
 
@@ -41,6 +40,7 @@ extraVolumeMounts: []
 # If this is empty, only agents get their node's authorities, and only with engines=setup.
 nodeAuthorities: ''
 # The service account of all pods, such as one with an IAM role for S3. The chart creates it if it is given annotations.
+# It can read the join tokens, so give it to no other pod. By default only the seeds have an account, which the chart creates.
 serviceAccountName: ''
 serviceAccountAnnotations: {}
 # true: pods resolve the names of services, and depend on the cluster's DNS. false: they use their node's name servers.
@@ -93,7 +93,7 @@ agents:
     - operator: Exists
 
 seeds:
-  # Two survive the loss of one. With 0, agents fetch from sources themselves.
+  # Two survive the loss of one. 0 needs insecure, and agents then fetch from sources themselves.
   replicas: 2
   config: {}
   # Each seed's volume, for uploads and for files from URLs and buckets. Images stay on the nodes. It is kept when the chart is uninstalled.

@@ -43,7 +43,7 @@ export function addCluster(program: Command): void {
   apiCommand(program, 'rtt <member> [other]', 'estimate the round-trip time to a member, or between two').action(
     withAgent(async () => (await import('./cluster-commands.ts')).rtt),
   )
-  addKubernetes(program.command('kubernetes').description('watch the nodes of Kubernetes; the Helm chart runs this'))
+  addKubernetes(program.command('kubernetes').description('keep the tokens and watch the nodes in Kubernetes; the Helm chart runs this'))
 }
 
 function addKubernetes(kubernetes: Command): void {
@@ -56,6 +56,14 @@ function addKubernetes(kubernetes: Command): void {
   apiCommand(kubernetes, 'forget-deleted', 'mark the member of each node that is deleted as having left').action(
     withAgent(async () => (await import('./kubernetes/node-watch.ts')).forgetDeleted, 'end'),
   )
+  kubernetes
+    .command('claim-founding <secret> <seed>')
+    .description('end with 0 if this seed is the one that may create the cluster')
+    .action(standalone(async () => (await import('./kubernetes/token-commands.ts')).claim))
+  apiCommand(kubernetes, 'keep-tokens', 'on a seed: keep valid join tokens in two secrets')
+    .requiredOption('--seeds <secret>', 'the secret for the token of seeds')
+    .requiredOption('--nodes <secret>', 'the secret for the token of nodes')
+    .action(withAgent(async () => (await import('./kubernetes/token-commands.ts')).keepTokens, 'end'))
 }
 
 function addMembers(program: Command): void {

@@ -45,11 +45,17 @@ interface Container {
   readonly livenessProbe?: Record<'periodSeconds' | 'timeoutSeconds' | 'failureThreshold' | 'terminationGracePeriodSeconds', number>
 }
 
+interface SecretSource {
+  readonly optional?: boolean
+  readonly items?: { key: string; path: string }[]
+}
+
 interface Volume {
   readonly name: string
   readonly hostPath?: { path: string }
   readonly configMap?: { name: string }
-  readonly secret?: { secretName: string; defaultMode: number; optional?: boolean; items?: { key: string; path: string }[] }
+  readonly secret?: SecretSource & { secretName: string; defaultMode: number }
+  readonly projected?: { defaultMode?: number; sources: { secret?: SecretSource & { name: string } }[] }
 }
 
 export interface Manifest {
@@ -64,6 +70,7 @@ export interface Manifest {
         hostNetwork?: boolean
         dnsPolicy: string
         serviceAccountName?: string
+        automountServiceAccountToken?: boolean
         initContainers?: Container[]
         containers: Container[]
         volumes: Volume[]
@@ -157,19 +164,25 @@ export class Pods {
     await rm(this.#host.at(pod === 'node' ? `${NODE_ROOT}/var/lib/polycast` : `/root/claims/${pod}`), { recursive: true })
   }
 
-  async #fill(pod: string, { name, hostPath, configMap, secret }: Volume, manifests: readonly Manifest[]): Promise<string> {
+  async #fill(
+    pod: string,
+    { name, hostPath, configMap, secret: plain, projected }: Volume,
+    manifests: readonly Manifest[],
+  ): Promise<string> {
     if (hostPath !== undefined) return this.#folder(path.join(NODE_ROOT, hostPath.path))
     const folder = await this.#folder(`/root/volumes/${pod}/${name}`)
     const dataOf = (kind: string, wanted: string) => manifests.find((one) => one.kind === kind && one.metadata.name === wanted)?.data
     const put = (file: string, content: string | Buffer, mode?: number): Promise<void> =>
       putFile(this.#host.at(`${folder}/${file}`), content, mode)
     if (configMap !== undefined) for (const [key, text] of Object.entries(dataOf('ConfigMap', configMap.name)!)) await put(key, text)
-    if (secret !== undefined) {
-      const data = dataOf('Secret', secret.secretName)
-      assert.ok(data !== undefined || secret.optional, `there is no secret ${secret.secretName}`)
+    const secrets =
+      plain === undefined ? (projected?.sources ?? []).flatMap((one) => one.secret ?? []) : [{ ...plain, name: plain.secretName }]
+    for (const secret of secrets) {
+      const data = dataOf('Secret', secret.name)
+      assert.ok(data !== undefined || secret.optional, `there is no secret ${secret.name}`)
       for (const [key, text] of Object.entries(data ?? {})) {
         const file = secret.items === undefined ? key : secret.items.find((item) => item.key === key)?.path
-        if (file !== undefined) await put(file, Buffer.from(text, 'base64'), secret.defaultMode)
+        if (file !== undefined) await put(file, Buffer.from(text, 'base64'), (plain ?? projected)!.defaultMode)
       }
     }
     return folder

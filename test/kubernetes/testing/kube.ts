@@ -18,6 +18,8 @@ const MANUAL = readFileSync(path.join(ROOT, 'docs/operating/kubernetes.md'), 'ut
 export const UPGRADE = 'helm upgrade polycast deploy/helm/polycast -n polycast'
 export const ROLLED_OUT = 'k rollout status statefulset/polycast-seeds; k rollout status ds/polycast-agents'
 export const AT_SEED = 'k exec polycast-seeds-0 -c agent -- polycast'
+/** Prints the join tokens. */
+export const TOKENS = 'k get secret polycast-seed-token polycast-node-token -o jsonpath={..data.token}'
 
 /** The command that starts the pod on-NODE. */
 export function runOn(node: string, image: string): string {

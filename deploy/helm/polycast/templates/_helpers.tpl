@@ -11,11 +11,6 @@
 {{ required "Set image.repository to where you have pushed the image of Polycast." .Values.image.repository }}{{ regexMatch "^[^@]+:" $version | ternary "@" ":" }}{{ $version }}
 {{- end }}
 
-{{/* Empty for the namespace's default account. */}}
-{{- define "polycast.serviceAccount" -}}
-{{ .Values.serviceAccountName | default (ternary "" (include "polycast.name" .) (empty .Values.serviceAccountAnnotations)) }}
-{{- end }}
-
 {{- define "polycast.restricted" -}}
 readOnlyRootFilesystem: true
 allowPrivilegeEscalation: false
@@ -34,6 +29,19 @@ imagePullSecrets:
 
 {{/* The templates below take a list: the root context, then "agents" or "seeds". */}}
 
+{{/* Empty for the namespace's default account. Seeds never have that one, because their rights would reach every other pod that has it. */}}
+{{- define "polycast.serviceAccount" -}}
+{{- $ := first . }}
+{{- if $.Values.serviceAccountName }}{{ $.Values.serviceAccountName }}
+{{- else if $.Values.serviceAccountAnnotations }}{{ include "polycast.name" $ }}
+{{- else if eq (last .) "seeds" }}{{ include "polycast.name" $ }}-seeds
+{{- end }}
+{{- end }}
+
+{{- define "polycast.tokenSecret" -}}
+{{ include "polycast.name" (first .) }}-{{ ternary "node" "seed" (eq (last .) "agents") }}-token
+{{- end }}
+
 {{- define "polycast.selector" -}}
 app.kubernetes.io/name: polycast
 app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
@@ -48,7 +56,7 @@ app.kubernetes.io/component: {{ last . }}
 {{- range $name, $port := omit $ports "mirror" }}
 {{- $_ := set $config (printf "%s-port" $name) (int $port) }}
 {{- end }}
-{{- if not $.Values.secured }}
+{{- if $.Values.insecure }}
 {{- $config = merge $config (dict "insecure" true "gossip-key-file" "/etc/polycast-secret/key") }}
 {{- end }}
 {{- if eq (last .) "seeds" }}
@@ -98,7 +106,7 @@ annotations:
 {{- $ := first . }}
 {{- $own := get $.Values (last .) -}}
 automountServiceAccountToken: false
-{{- with include "polycast.serviceAccount" $ }}
+{{- with include "polycast.serviceAccount" . }}
 serviceAccountName: {{ quote . }}
 {{- end }}
 enableServiceLinks: true
@@ -119,7 +127,7 @@ tolerations: {{ toJson $tolerations }}
 {{ include "polycast.pullSecrets" $ }}
 {{- end }}
 
-{{/* The fields that the agent's container shares with the one that joins the cluster before it. */}}
+{{/* The fields that the agent's container shares with the one that joins the cluster before it. They end with the mounts. */}}
 {{- define "polycast.container" -}}
 {{- $ := first . }}
 {{- $isAgent := eq (last .) "agents" -}}
@@ -129,6 +137,9 @@ resources: {{ toJson (get $.Values (last .)).resources }}
 env:
   - name: POLYCAST_CONFIG
     value: /etc/polycast-config/{{ last . }}.yaml
+  # `polycast image send` would use /var/tmp, which is read-only here.
+  - name: TMPDIR
+    value: /tmp
   - name: POLYCAST_NAME
     valueFrom:
       fieldRef:
@@ -162,9 +173,11 @@ volumeMounts:
   - name: config
     mountPath: /etc/polycast-config
     readOnly: true
+  {{- if $.Values.insecure }}
   - name: secret
     mountPath: /etc/polycast-secret
     readOnly: true
+  {{- end }}
   {{- if $isAgent }}
   {{- range $index, $path := $.Values.agents.destRoots }}
   - name: dest-{{ $index }}
@@ -227,21 +240,9 @@ volumeMounts:
     {{- end }}
     {{- end }}
   readinessProbe:
-    {{- if and $.Values.secured (eq (last .) "seeds") }}
-    # The first seed has to be alone until there are tokens.
-    exec:
-      command:
-        - sh
-        - -ec
-        - |
-          [ -s /etc/polycast-secret/token ] && query='{{ $members }}'
-          case $POLYCAST_ADVERTISE in *:*) host="[$POLYCAST_ADVERTISE]" ;; *) host=$POLYCAST_ADVERTISE ;; esac
-          exec wget -q -Y off -O - "http://$host:{{ $ports.metrics }}/readyz$query"
-    {{- else }}
     httpGet:
       port: metrics
       path: /readyz{{ $members }}
-    {{- end }}
     periodSeconds: 2
     timeoutSeconds: 10
   # A start may take ten minutes on a slow disk.
@@ -263,43 +264,74 @@ volumeMounts:
 {{- end }}
 
 {{/*
-Makes the pod a member of the secured cluster. The first seed founds the cluster only while there is no token: with a lost volume it joins
-the other seeds instead of founding a second cluster. A node's directory may be that of an earlier installation, so an agent always waits
-for the token and shows it. A pod that has a certificate starts even if that fails, because the seeds may be down.
+Makes the pod a member of the secured cluster. Only this container has the join token, because orders can read the agent's files.
+
+A seed creates a cluster only while there is no token: with a lost volume it joins the other seeds instead. The first seed may create one,
+and so may a seed of an unsecured cluster, because an upgrade replaces the last seed first. Any other seed waits, since it may have been
+added to seeds that have a cluster and are still starting.
+
+A node's directory may be that of an earlier installation, so an agent always waits for the token and shows it. A pod that has a
+certificate starts even if that fails, because the seeds may be down.
 */}}
 {{- define "polycast.joinContainer" -}}
 {{- $ := first . }}
-{{- if lt (int $.Values.seeds.replicas) 1 }}{{ fail "A secured cluster needs a seed: set seeds.replicas to 1 or more." }}{{ end -}}
+{{- $name := include "polycast.name" $ }}
+{{- $isSeed := eq (last .) "seeds" }}
+{{- $secret := include "polycast.tokenSecret" . -}}
 - name: join
   command:
     - sh
     - -ec
     - |
       seed="{{ include "polycast.joinAddress" (list $ "seeds" "swarm") }}"
-      token=/etc/polycast-secret/token
-      certificate=/var/lib/polycast/trust/node.pem
-      {{- if eq (last .) "seeds" }}
-      if [ ! -s $token ]; then
-        [ ! -e $certificate ] || exit 0
-        # The output has a token, which does not belong in a log.
-        [ "$POLYCAST_NAME" != {{ include "polycast.name" $ }}-seeds-0 ] || exec polycast init --address "$seed" > /dev/null
-      fi
-      {{- end }}
-      until [ -s $token ]; do echo 'waiting for the secret {{ $.Values.tokenSecret }}'; sleep 5; done
       # Each connection goes to a random seed, which may not be running.
       seeds=$seed,$seed,$seed,$seed
       seeds=$seeds,$seeds,$seeds,$seeds
-      if [ -e $certificate ]; then
-        timeout 15 polycast join "$seeds" --token - < $token || echo 'starting with the certificate that is here'
-      else
-        until polycast join "$seeds" --token - < $token; do
-          {{- if eq (last .) "seeds" }}
-          echo 'If all seeds have lost their volumes, delete the secret {{ $.Values.tokenSecret }} and this pod to found a new cluster.'
+      certificate=/var/lib/polycast/trust/node.pem
+      while :; do
+        token=/etc/polycast-secret/token
+        {{- if $isSeed }}
+        [ -s $token ] || token=/etc/polycast-secret/earlier-token
+        {{- end }}
+        if [ ! -s $token ]; then
+          {{- if $isSeed }}
+          claim="polycast kubernetes claim-founding {{ $secret }} $POLYCAST_NAME"
+          # The claim keeps a seed with an empty volume from creating a second cluster. It is not needed for a start.
+          if [ -e $certificate ]; then $claim || :; exit 0; fi
+          if [ "$POLYCAST_NAME" = {{ $name }}-seeds-0 ] || [ -d /var/lib/polycast/gossip ]; then
+            # The output has a token, which does not belong in a log.
+            if $claim; then exec polycast init --address "$seed" > /dev/null; fi
+          else
+            echo 'If {{ $name }}-seeds-0 still runs unsecured, delete that pod.'
+          fi
           {{- end }}
-          sleep 5
-        done
-      fi
+          echo 'waiting for a seed to fill the secret {{ $secret }}'
+        elif [ -e $certificate ]; then
+          timeout 15 polycast join "$seeds" --token - < $token || echo 'starting with the certificate that is here'
+          exit 0
+        elif polycast join "$seeds" --token - < $token; then
+          exit 0
+        {{- if $isSeed }}
+        else
+          echo 'If all seeds have lost their volumes, restore a backup. Or create a new cluster, and then restart the agents:'
+          if [ $token = /etc/polycast-secret/token ]; then
+            echo "  kubectl -n {{ $.Release.Namespace }} patch secret {{ $secret }} -p 'data: null'"
+          else
+            echo '  kubectl -n {{ $.Release.Namespace }} delete secret {{ $.Values.tokenSecret | default "polycast-tokens" }}'
+          fi
+        {{- end }}
+        fi
+        sleep 3
+      done
   {{- include "polycast.container" . | nindent 2 }}
+    - name: secret
+      mountPath: /etc/polycast-secret
+      readOnly: true
+    {{- if $isSeed }}
+    - name: account
+      mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+      readOnly: true
+    {{- end }}
 {{- end }}
 
 {{/* The value `engines`, for the root context. Engines are not pointed at a mirror that is off. */}}
@@ -316,18 +348,26 @@ for the token and shows it. A pod that has a certificate starts even if that fai
   configMap:
     name: {{ include "polycast.name" $ | quote }}
 - name: secret
+  {{- if $.Values.insecure }}
   secret:
     defaultMode: 256
-    {{- if $.Values.secured }}
-    secretName: {{ quote $.Values.tokenSecret }}
-    optional: true
-    # Nodes do not get the token that makes a seed.
-    items:
-      - key: {{ ternary "node" "seed" (eq (last .) "agents") }}
-        path: token
-    {{- else }}
     secretName: {{ $.Values.gossipKeySecret | default (printf "%s-gossip" (include "polycast.name" $)) | quote }}
-    {{- end }}
+  {{- else }}
+  projected:
+    defaultMode: 256
+    sources:
+      - secret:
+          name: {{ include "polycast.tokenSecret" . }}
+          optional: true
+          items: [{ key: token, path: token }]
+      {{- if eq (last .) "seeds" }}
+      # Before chart 0.7.0 the operator made this secret. It tells a new seed that there is a cluster, during the upgrade.
+      - secret:
+          name: {{ $.Values.tokenSecret | default "polycast-tokens" | quote }}
+          optional: true
+          items: [{ key: seed, path: earlier-token }]
+      {{- end }}
+  {{- end }}
 {{- with $.Values.nodeAuthorities }}
 - name: authorities
   hostPath:

@@ -26,9 +26,9 @@ spec:
       priorityClassName: {{ quote .Values.agents.priorityClassName }}
       affinity: {{ toJson .Values.agents.affinity }}
       {{- include "polycast.podSpec" $agents | nindent 6 }}
-      {{- if or .Values.secured (ne $engines "none") }}
+      {{- if or (not .Values.insecure) (ne $engines "none") }}
       initContainers:
-        {{- if .Values.secured }}
+        {{- if not .Values.insecure }}
         {{- include "polycast.joinContainer" $agents | nindent 8 }}
         {{- end }}
         {{- if ne $engines "none" }}

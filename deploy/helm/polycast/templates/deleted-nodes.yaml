@@ -13,5 +13,5 @@ metadata:
   name: {{ quote $name }}
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $name }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ include "polycast.serviceAccount" . | default "default" | quote }}, namespace: {{ quote .Release.Namespace }} }
+  - { kind: ServiceAccount, name: {{ include "polycast.serviceAccount" (list . "seeds") | quote }}, namespace: {{ quote .Release.Namespace }} }
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if not (or .Values.secured .Values.gossipKeySecret) }}
+{{- if and .Values.insecure (not .Values.gossipKeySecret) }}
 {{- $name := printf "%s-gossip" (include "polycast.name" .) -}}
 apiVersion: v1
 kind: Secret

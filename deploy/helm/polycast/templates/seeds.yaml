@@ -1,5 +1,13 @@
 {{- $seeds := list . "seeds" }}
-{{- $forgets := (.Values.nodes).forgetDeleted }}
+{{- $name := include "polycast.name" . }}
+{{- /* The containers that need the API of Kubernetes, each with its command. */}}
+{{- $helpers := dict }}
+{{- if not .Values.insecure }}
+{{- $_ := set $helpers "tokens" (list "keep-tokens" (printf "--seeds=%s-seed-token" $name) (printf "--nodes=%s-node-token" $name)) }}
+{{- end }}
+{{- if (.Values.nodes).forgetDeleted }}
+{{- $_ := set $helpers "nodes" (list "forget-deleted") }}
+{{- end }}
 {{- /* The size in a StatefulSet cannot be changed. Without a cluster to ask, the lookup is empty. */}}
 {{- $storage := .Values.seeds.storage }}
 {{- if not $storage }}
@@ -44,24 +52,28 @@ spec:
                     {{- include "polycast.selector" $seeds | nindent 20 }}
             {{- end }}
       {{- end }}
-      {{- if .Values.secured }}
+      {{- if not .Values.insecure }}
       initContainers:
         {{- include "polycast.joinContainer" $seeds | nindent 8 }}
       {{- end }}
       containers:
         {{- include "polycast.agentContainer" $seeds | nindent 8 }}
-        {{- if $forgets }}
-        - name: nodes
-          image: {{ include "polycast.image" . | quote }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [kubernetes, forget-deleted, --api, {{ include "polycast.api" $seeds | quote }}]
+        {{- range $helper, $command := $helpers }}
+        - name: {{ $helper }}
+          image: {{ include "polycast.image" $ | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          # A container's first process ignores SIGTERM until it has a handler, and a shell has one at once.
+          command: [sh, -c, 'trap exit TERM; polycast "$@" & wait $!', {{ $helper }}]
+          args: {{ concat (list "kubernetes") $command (list "--api" (include "polycast.api" $seeds)) | toJson }}
           resources:
             requests: { cpu: 10m, memory: 64Mi }
-            limits: {{ toJson (.Values.seeds.resources.limits | default dict) }}
+            limits: {{ toJson ($.Values.seeds.resources.limits | default dict) }}
           securityContext:
-            {{- include "polycast.restricted" . | nindent 12 }}
+            {{- include "polycast.restricted" $ | nindent 12 }}
             capabilities:
               drop: [ALL]
+              # The seed's keys belong to the owner of the volume, who need not be root.
+              add: [DAC_OVERRIDE]
           volumeMounts:
             - name: data
               mountPath: /var/lib/polycast
@@ -72,13 +84,14 @@ spec:
         {{- end }}
       volumes:
         {{- include "polycast.volumes" $seeds | nindent 8 }}
-        {{- if $forgets }}
-        # Only the container `nodes` gets the token.
+        {{- if $helpers }}
+        # The agent's container does not get this token, because orders can read its files.
         - name: account
           projected:
             sources:
               - serviceAccountToken: { path: token }
               - configMap: { name: kube-root-ca.crt }
+              - downwardAPI: { items: [{ path: namespace, fieldRef: { fieldPath: metadata.namespace } }] }
         {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -1,8 +1,8 @@
-{{- with .Values.serviceAccountAnnotations -}}
+{{- if or .Values.serviceAccountAnnotations (not .Values.serviceAccountName) -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  name: {{ $.Values.serviceAccountName | default (include "polycast.name" $) | quote }}
-  namespace: {{ quote $.Release.Namespace }}
-  annotations: {{ toJson . }}
+  name: {{ include "polycast.serviceAccount" (list . "seeds") | quote }}
+  namespace: {{ quote .Release.Namespace }}
+  annotations: {{ toJson (.Values.serviceAccountAnnotations | default dict) }}
 {{- end }}

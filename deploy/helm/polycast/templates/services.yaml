@@ -32,7 +32,7 @@ spec:
   ports:
     - name: gossip
       port: {{ $ports.gossip }}
-    {{- if and $.Values.secured (eq . "seeds") }}
+    {{- if and (not $.Values.insecure) (eq . "seeds") }}
     - name: swarm
       port: {{ $ports.swarm }}
     {{- end }}

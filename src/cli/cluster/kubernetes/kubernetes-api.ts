@@ -6,6 +6,7 @@ import { request } from 'node:https'
 import type { Readable } from 'node:stream'
 import { json, text } from 'node:stream/consumers'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { Secret } from './token-secrets.ts'
 
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 /** The server ends a watch after this time. A connection that lasts longer is dead. */
@@ -103,15 +104,37 @@ async function list(path: string, watcher: Watcher, signal: AbortSignal, reach: 
 }
 
 /** Applies a JSON patch (RFC 6902). */
-export async function patch(path: string, operations: readonly object[], signal: AbortSignal): Promise<void> {
+export async function patch(path: string, operations: readonly object[], signal: AbortSignal | undefined): Promise<void> {
   await text(await ask('PATCH', path, signal, ANSWER_MS, JSON.stringify(operations)))
+}
+
+/** Reads a secret of this pod's namespace. */
+export async function readSecret(name: string, signal?: AbortSignal): Promise<Secret> {
+  const path = `/api/v1/namespaces/${await ownNamespace()}/secrets/${encodeURIComponent(name)}`
+  const answer = await ask('GET', path, signal, ANSWER_MS)
+  const { metadata, data = {} } = (await json(answer)) as Pick<KubernetesObject, 'metadata'> & { data?: Record<string, string> }
+  const convert = (values: Readonly<Record<string, string>>, change: (value: string) => string): Record<string, string> =>
+    Object.fromEntries(Object.entries(values).map(([key, value]) => [key, change(value)]))
+  // The server refuses a change whose resource version is not the present one.
+  const unchanged = { op: 'replace', path: '/metadata/resourceVersion', value: metadata.resourceVersion }
+  return {
+    name,
+    data: convert(data, atob),
+    replace: (next) => patch(path, [unchanged, { op: 'add', path: '/data', value: convert(next, btoa) }], signal),
+  }
 }
 
 export async function ownNamespace(): Promise<string> {
   return (await readFile(`${ACCOUNT}/namespace`, 'utf8')).trim()
 }
 
-async function ask(method: string, path: string, signal: AbortSignal, limitMs: number, body?: string): Promise<IncomingMessage> {
+async function ask(
+  method: string,
+  path: string,
+  signal: AbortSignal | undefined,
+  limitMs: number,
+  body?: string,
+): Promise<IncomingMessage> {
   // The token is read for each request, because kubelet replaces it every hour.
   const [token, ca] = await Promise.all([readFile(`${ACCOUNT}/token`, 'utf8'), readFile(`${ACCOUNT}/ca.crt`)])
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = process.env

@@ -5,10 +5,10 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { milliseconds } from '../../arguments/duration.ts'
 import type { Context } from '../../client/context.ts'
-import { asFailure, failure } from '../../client/failure.ts'
-import { printable } from '../../terminal/formatting.ts'
+import { asFailure } from '../../client/failure.ts'
 import { DeletedNodes } from './deleted-nodes.ts'
 import { ownNamespace, patch, watch, type KubernetesObject, type Watcher } from './kubernetes-api.ts'
+import { complain, mustBeInPod, say } from './pod-command.ts'
 
 const TURN_MS = 1000
 /** An agent that still runs this long after its node was deleted is left alone. */
@@ -108,17 +108,4 @@ function watcherOf<Value>(table: Map<string, Value>, valueOf: (object: Kubernete
 
 async function inTurns(turn: () => Promise<void>, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) await delay(TURN_MS, undefined, { signal }).then(turn, () => undefined)
-}
-
-async function mustBeInPod(): Promise<void> {
-  if (process.env['KUBERNETES_SERVICE_HOST'] === undefined)
-    throw await failure('usage', { reason: 'This command runs in a pod of the Helm chart, with a service account.' })
-}
-
-function say(line: string): void {
-  process.stdout.write(`${printable(line)}\n`)
-}
-
-function complain(error: unknown): void {
-  process.stderr.write(`polycast: ${printable(error instanceof Error ? error.message : String(error))}\n`)
 }
