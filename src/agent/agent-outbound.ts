@@ -48,7 +48,7 @@ export function connectStandingLinks(
   trust: () => AgentTrust | undefined,
 ): void {
   const gate = new TagGate({
-    givenTags: async (name) => trust()?.givenTags(name) ?? Promise.reject(fail('overloaded', { reason: 'it is starting' })),
+    givenTags: async (name, member) => trust()?.givenTags(name, member) ?? Promise.reject(fail('overloaded', { reason: 'it is starting' })),
     pass: (event) => gossip.tellStanding(event),
     close: (link, reason) => dataPlane.tellStanding({ type: 'standing-close', link, reason }),
   })

@@ -9,6 +9,7 @@ import { fail } from './base/errors.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import type { TrustMaterial } from './base/certificates/material.ts'
 import { fixedTags, hasSeedRole, ownLimits } from './base/certificates/peer-check.ts'
+import type { LimitedMember } from './base/rights/member-limits.ts'
 import type { Tokens } from './security/trust/tokens.ts'
 import type { CertificateRenewer } from './security/trust/certificate-renewer.ts'
 import type { TrustOffice } from './security/trust/trust-office.ts'
@@ -124,9 +125,9 @@ export class AgentTrust {
   }
 
   /** The tags that a seed has given a limited member since it joined. Errors: overloaded. */
-  async givenTags(name: string): ReturnType<Tokens['givenTags']> {
+  async givenTags(name: string, member: LimitedMember): ReturnType<Tokens['givenTags']> {
     if (this.#tokens === undefined) throw fail('overloaded', { reason: 'it is starting' })
-    return (await this.#tokens).givenTags(name)
+    return (await this.#tokens).givenTags(name, member)
   }
 
   /** Errors: overloaded. */

@@ -114,7 +114,7 @@ test('up on the only seed, and on its only member, which is outbound', async (al
   const markFile = path.join(till.data, 'trust/outbound')
   const storedProxy = (): string => (JSON.parse(readFileSync(markFile, 'utf8')) as { proxy: string }).proxy
   const { api, invitation } = JSON.parse((await seed.run('up', '--new', '--json')).stdout) as UpResult
-  const joining = invitation!.command.split(' ').slice(1)
+  const joining = ['up', '--join', invitation!.command.split(' ').at(-3)!, '--token', invitation!.token]
   const tillIsAlive = async (): Promise<boolean> => /^members\W+2 alive$/m.test((await seed.run('status')).stdout)
 
   await all.test('a failed join names a proxy that was set but not tried', async () => {

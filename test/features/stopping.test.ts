@@ -90,8 +90,8 @@ test('a member in the background restarts, stays away once it is retired, and co
   await runCli('init', '--data', seedData, '--name', 's', '--address', address)
   const s = await cluster.start('s', { address })
   const made = await s.cli('token', 'create')
-  const token = /^polycast join \S+ --token (\S+)\n$/.exec(made.stdout)![1]!
-  assert.match(made.stderr, new RegExp(`polycast up --join \\S+ --token ${token}\\n`))
+  const token = made.stdout.trim()
+  assert.match(made.stderr, new RegExp(`echo ${token} \\| (?:sudo )?polycast up --join \\S+ --token -\\n`))
 
   data.push(path.join(cluster.directory, 'data-n1'))
   const ports = { 'gossip-port': await freePort(), 'swarm-port': await freePort(), 'http-port': await freePort() }

@@ -22,9 +22,9 @@ import {
 import { problemsIn } from '../testing/doctor-problems.ts'
 import type { NewToken, Revoked, TokenList } from '#src/agent/security/trust/trust-api.js'
 
-/** The value of `--token` in the last line of a command's output. */
+/** The join token in a command's output. */
 function tokenOf(stdout: string): string {
-  return /^polycast join \S+ --token (\S+)\n$/m.exec(stdout)![1]!
+  return /pc1\.\S+/.exec(stdout)![0]
 }
 
 class SecuredAgents {
@@ -185,10 +185,10 @@ test('tokens, names and revocations outlive the seed that made them, and its dis
   const make = (order: object): Promise<NewToken> => seed.api<NewToken>('POST', '/v1/tokens', order)
   const standby = await secured.add('s2', [], (await make({ role: 'seed', uses: 1 })).token)
   await cluster.joined(seed, standby)
-  const join = (name: string, { command = '' }: NewToken, directory: string = name): Promise<CliResult> =>
-    runCli(...command.split(' ').slice(1), '--data', secured.data(directory), '--name', name)
+  const join = (name: string, { command = '', token }: NewToken, directory: string = name): Promise<CliResult> =>
+    runCli('join', command.split(' ').at(-3)!, '--token', token, '--data', secured.data(directory), '--name', name)
   const [once, any, gone] = [await make({ uses: 1 }), await make({}), await make({})]
-  assert.equal(once.command, `polycast join ${seed.swarm},${standby.swarm} --token ${once.token}`)
+  assert.equal(once.command, `echo ${once.token} | polycast join ${seed.swarm},${standby.swarm} --token -`)
   const group = await make({})
   for (const joined of await Promise.all([join('off', any), join('stolen', group)])) assert.equal(joined.code, 0, joined.stderr)
   assert.deepEqual(await standby.api('DELETE', `/v1/tokens/${gone.id}`), { missing: [] })

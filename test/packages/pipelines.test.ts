@@ -200,7 +200,7 @@ test('under cloud-init, a new machine joins the cluster and gets the standing re
   const atSeed = await shell(t, agent, `cd '${project}'\n${recipeWith('token create')}`)
   const userData = recipeWith('#cloud-config')
     .replace('pc1.…', /pc1\.\S+/.exec(atSeed)![0])
-    .replace('10.0.0.1:7947', /join (\S+)/.exec(atSeed)![1]!)
+    .replace('10.0.0.1:7947', agent.swarm)
   await putFile(machine.at('/var/lib/cloud/seed/nocloud/user-data'), userData)
   await machine.must(`cloud-init schema --config-file /var/lib/cloud/seed/nocloud/user-data
     systemctl start cloud-init-local cloud-init cloud-config cloud-final || { cat /var/log/cloud-init-output.log; false; }

@@ -33,7 +33,7 @@ test(
     await machine.must(`install /mnt/${path.basename(file)} /usr/local/bin/polycast
     printf 'data: /root/hq\\ngossip-port: 8946\\nswarm-port: 8947\\nhttp-port: 8948\\nmirror: ""\\n' > /root/hq.yaml
     polycast up --new --name hq --config /root/hq.yaml
-    polycast up --service --outbound --allow-upgrades $(${atSeed} token create 2>&1 | grep -o -- '--join .*')`)
+    eval "$(${atSeed} token create 2>&1 | grep -o 'echo .*') --service --outbound --allow-upgrades"`)
     const pid = await show('MainPID')
     const upgrade = async (words: string): Promise<string> => (await machine.run(`${atSeed} upgrade ${words} --to m`)).stdout
 

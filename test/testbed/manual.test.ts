@@ -39,7 +39,7 @@ async function run(machines: ManualMachines, { language, text }: Block, code: nu
 
 /** Puts the join line that `up` has printed in place of the page's. */
 function withJoin(text: string, printed: string): string {
-  return text.replace(/--join \S+ --token pc1\.…/, /--join \S+ --token \S+/.exec(printed)![0])
+  return text.replace(/echo pc1\.… .* --token -/, /echo pc1\.\S+ .* --token -/.exec(printed)![0])
 }
 
 /** Has each line run on the machine that its comment names. */

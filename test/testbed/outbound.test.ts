@@ -45,7 +45,7 @@ test('machines that only connect outwards', async (t) => {
   office.block('ip saddr 192.168.1.13')
   const balancer = start([...lan.launcher(BALANCER), process.execPath, '-e', BALANCER_SCRIPT, lan.address(0), lan.address(1)])
 
-  const [, printed = '', token = ''] = /polycast up --join (\S+) --token (\S+)/.exec(await h0.must(['up', '--new', '--name', 'h0'])) ?? []
+  const [, token = '', printed = ''] = /echo (\S+) .*up --join (\S+) --token -/.exec(await h0.must(['up', '--new', '--name', 'h0'])) ?? []
   const joining = ({ name }: Machine, address = printed): string[] => ['up', '--join', address, '--token', token, '--name', name]
   await until('the load balancer listens', () => balancer.printed() !== '')
 

@@ -62,7 +62,8 @@ test('the first machine begins a cluster, and the others find it or are told whe
   const ofFirst = await config('swarm-port: 7000\n')
   const first = atTerminal(0, ...ofFirst)
   assert.equal(await first.ended, 0, first.shown())
-  const [line = '', seeds, token = ''] = /polycast up --join (\S+) --token (\S+)/.exec(first.shown()) ?? []
+  const [, token = '', seeds = ''] = /echo (\S+) .*polycast up --join (\S+) --token -/.exec(first.shown()) ?? []
+  const flags = ['--join', seeds, '--token', token]
   assert.match(first.shown(), /h0 is the only seed[^]*polycast seed add NAME/)
   assert.equal(seeds, '10.77.0.1:7000,10.78.0.1:7000', first.shown())
 
@@ -95,7 +96,6 @@ test('the first machine begins a cluster, and the others find it or are told whe
   await t.test('without multicast, a machine joins by the printed command, and repeating it changes nothing', async () => {
     lan.drop(2, 'udp dport { 5353, 7950 }', ['input', 'output'])
     assertFails(await up(2, '--token', token), 1, /No secured cluster was found.*\n.*--join HOST/)
-    const flags = line.split(' ').slice(2)
     const { outcome, agent } = await upJson(2, ...flags)
     assert.deepEqual([outcome, (await upJson(2, ...flags)).outcome], ['joined', 'unchanged'])
     process.kill(agent!.pid)
@@ -118,8 +118,6 @@ test('the first machine begins a cluster, and the others find it or are told whe
     const { code, stderr } = await run(0, ...words.split(' '))
     assert.equal(code, 0, stderr)
   })
-
-  const flags = line.split(' ').slice(2)
 
   await t.test('a clone is refused before its agent starts, and gets a key of its own with another name', async () => {
     const keyOf = (host: number): string => readFileSync(path.join(data(host), 'trust/node.key'), 'utf8')

@@ -30,9 +30,9 @@ test('agents behind NAT upgrade from the centre', async (t) => {
   const hq = new Machine(cluster, 'hq', lan.launcher(0), [installed])
   const [till1, till2] = [1, 2].map((n) => new Machine(cluster, `till${n}`, shop.addMachine(`till${n}`, `192.168.1.1${n}`), [installed]))
   await hq.must(['up', '--new', '--name', 'hq'])
-  const [joining = ''] = /\S+ --token \S+/.exec(await hq.must(['token', 'create', '--limited', '--tag', 'role=till'])) ?? []
+  const [token = ''] = /pc1\.\S+/.exec(await hq.must(['token', 'create', '--limited', '--tag', 'role=till'])) ?? []
   await Promise.all(
-    [till1!, till2!].map((till) => till.must(['up', '--join', ...joining.split(' '), '--name', till.name, '--allow-upgrades'])),
+    [till1!, till2!].map((till) => till.must(['up', '--join', lan.address(0), '--token', token, '--name', till.name, '--allow-upgrades'])),
   )
   const agentOf = (machine: Machine): Promise<AgentInfo> => askDistantApi(machine, 'GET', '/v1/agent')
   const upgrade = async (...words: string[]): Promise<DeliveryInfo & { code: number | null }> => {

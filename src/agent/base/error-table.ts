@@ -820,7 +820,7 @@ export const ERRORS = {
   'name-conflict': {
     message: 'The name {name} belongs to another live agent, at {address}.',
     advice:
-      'Give this agent another --name, in a secured cluster with: polycast up --name NAME --token TOKEN. If it replaces the other one, stop that first.',
+      'Give this agent another --name, in a secured cluster with: echo TOKEN | polycast up --name NAME --token -. If it replaces the other one, stop that first.',
     status: 409,
   },
   'join-failed': {
@@ -906,13 +906,14 @@ export const ERRORS = {
   // Secured clusters: certificates, tokens and joining.
   'certificate-missing': {
     message: 'This cluster is secured, and the other end of the connection showed no certificate.',
-    advice: 'Run polycast token create on a seed, then run the command it prints on that machine.',
+    advice:
+      'Run polycast token create on a seed, with --limited if that machine only receives. Then run the command it prints on that machine.',
     status: 401,
   },
   'certificate-foreign': {
     message: 'The certificate of {name} was not issued by this cluster.',
     advice:
-      'That machine belongs to another cluster, or was off while the CA was rotated. To add it, run polycast token create --name {name} on a seed. On that machine, run polycast down, polycast join HOST --token TOKEN, and polycast up.',
+      'That machine belongs to another cluster, or was off while the CA was rotated. To add it, run polycast token create --name {name} on a seed. On that machine, run polycast down, echo TOKEN | polycast join HOST --token -, and polycast up.',
     status: 403,
   },
   'certificate-early': {
@@ -930,7 +931,8 @@ export const ERRORS = {
   },
   'certificate-revoked': {
     message: 'The certificate of {name} was revoked.',
-    advice: 'To readmit the machine, run polycast token create on a seed, then run the command it prints on that machine.',
+    advice:
+      'To readmit the machine with its limits and fixed tags, run polycast token create --name {name} on a seed. Then run the command it prints on that machine.',
     status: 403,
   },
   'certificate-replaced': {
@@ -940,7 +942,8 @@ export const ERRORS = {
   },
   'certificate-lapsed': {
     message: 'The certificate of {name} expired more than a year ago, at {until}.',
-    advice: 'Run polycast token create on a seed, then run the command it prints on that machine. Its deliveries and contents are kept.',
+    advice:
+      'Run polycast token create --name {name} on a seed, then run the command it prints on that machine. Its rights, deliveries and contents are kept.',
     status: 403,
   },
   'join-token-damaged': {
@@ -951,12 +954,19 @@ export const ERRORS = {
   },
   'join-token-foreign': {
     message: 'The token does not belong to the cluster at {address}: it is from another cluster, or an earlier one.',
-    advice: 'Check the address. If it is right, create a token on that machine with: polycast token create',
+    advice: 'Check the address. If it is right, run polycast token create on that machine, with --limited if this one only receives.',
     status: 409,
   },
   'join-token-refused': {
     message: 'The seed refused the token: {reason}.',
-    advice: 'Create a new one on a seed with: polycast token create',
+    advice: 'Create a new one on a seed with polycast token create, and add --limited for a machine that only receives.',
+    details: ['command', 'name'],
+    variants: {
+      known: { advice: 'Create a new one on a seed with: {command}' },
+      lost: {
+        advice: 'State them on a seed: polycast token create --name {name} with --limited, or with --reset-rights for a full member.',
+      },
+    },
     status: 403,
   },
   'token-not-found': {
@@ -984,6 +994,12 @@ export const ERRORS = {
   'name-not-yet-free': {
     message: 'The machine that is called {name} does not answer, but has not been declared dead.',
     advice: 'Run this again once polycast members lists it as dead, or choose another name with --name.',
+    variants: {
+      answering: {
+        message: 'The machine that is called {name} is listed as gone, but its agent still answers.',
+        advice: 'Stop that agent and run this again, or choose another name with --name.',
+      },
+    },
     status: 409,
     isRetryable: true,
   },
@@ -999,8 +1015,9 @@ export const ERRORS = {
     status: 409,
   },
   'tag-fixed': {
-    message: 'The tag {tag} was set by the token that this machine has joined with, and cannot be changed.',
-    advice: 'To give the machine other tags, delete trust/ in its data directory and join with a token that sets them, under another name.',
+    message: 'The tag {tag} was set by a join token, and cannot be changed.',
+    advice:
+      'To give the machine other tags, revoke it, and join it again with a token from: polycast token create --name NAME --reset-rights --tag KEY=VALUE',
     status: 403,
   },
   'member-limited': {
@@ -1008,7 +1025,10 @@ export const ERRORS = {
     advice: 'A limited member only receives. Run the command at a seed, or send it there with --api and a token.',
     details: ['flag'],
     variants: {
-      token: { advice: 'To allow that, revoke the machine, and join it again with a token from: polycast token create --limited {flag}' },
+      token: {
+        advice:
+          'To allow that, revoke the machine, and join it again with a token that names all it may do: polycast token create --name {name} --limited {flag}',
+      },
       tags: { advice: 'A seed changes its tags: polycast tags --member {name} --set KEY=VALUE' },
     },
     status: 403,
@@ -1075,7 +1095,8 @@ export const ERRORS = {
   },
   'join-token-needed': {
     message: 'The cluster at {address} requires a token to join, and there is no terminal to ask for one.',
-    advice: 'Give it with --token; polycast token create prints one on the first machine. Or create another cluster with --new.',
+    advice:
+      'Give it with --token; polycast token create prints one on the first machine, with --limited for a machine that only receives. Or create another cluster with --new.',
     status: 401,
     exitCode: 2,
   },
@@ -1088,7 +1109,7 @@ export const ERRORS = {
   'other-cluster': {
     message: 'This machine belongs to another cluster, as {name}, or was off while the CA of this one was rotated. Nothing was changed.',
     advice:
-      'To move it, run polycast leave, then polycast join HOST --token TOKEN, and then polycast up. After a rotation, use a token from polycast token create --name {name}, and polycast down in place of leave. A copy of its current secrets is kept.',
+      'To move it, run polycast leave, then echo TOKEN | polycast join HOST --token -, and then polycast up. After a rotation, use a token from polycast token create --name {name}, and polycast down in place of leave. A copy of its current secrets is kept.',
     status: 409,
   },
   'agent-runs': {
@@ -1109,7 +1130,8 @@ export const ERRORS = {
   },
   'unit-not-understood': {
     message: "This machine has its own unit polycast.service, from which the agent's data directory and options cannot be determined.",
-    advice: 'Run polycast init, or polycast join HOST --token TOKEN, with the --data or --config of that agent. Then restart the service.',
+    advice:
+      'Run polycast init, or echo TOKEN | polycast join HOST --token -, with the --data or --config of that agent. Then restart the service.',
     status: 409,
   },
   'service-failed': {
@@ -1185,17 +1207,19 @@ export const ERRORS = {
   'name-in-use': {
     message: 'Another machine runs as {name}, at {address}. One of the two is probably a clone of the other, or has replaced it.',
     advice:
-      'To give this machine its own identity: polycast up --name NAME --token TOKEN. If it should keep the name {name}, run that command or polycast leave on the other machine; then run polycast up here.',
+      'To give this machine its own identity: echo TOKEN | polycast up --name NAME --token -. If it should keep the name {name}, run that command or polycast leave on the other machine; then run polycast up here.',
     status: 409,
   },
   'data-dir-copied': {
     message: 'This machine looks like a clone of {name}: {path} was last used on a machine with another id. Nothing was changed.',
-    advice: 'To give it its own identity: polycast up --name NAME --token TOKEN. If it replaces {name} for good: polycast up --name {name}',
+    advice:
+      'To give it its own identity: echo TOKEN | polycast up --name NAME --token -. If it replaces {name} for good: polycast up --name {name}',
     status: 409,
   },
   'rename-needs-token': {
     message: 'The certificate of this machine is for {name}. To be renamed to {wanted}, it has to join again. Nothing was changed.',
-    advice: 'Run polycast token create on a seed, and then here: polycast up --name {wanted} --token TOKEN',
+    advice:
+      'It keeps its limits and fixed tags. Run polycast token create --uses 1 on a seed, and then here: echo TOKEN | polycast up --name {wanted} --token -',
     status: 401,
     exitCode: 2,
   },
@@ -1213,7 +1237,7 @@ export const ERRORS = {
   'trust-damaged': {
     message: 'The file {path} is damaged: {reason}.',
     advice:
-      "Restore the machine's backup. Or run polycast token create --name NAME on a seed, with this machine's name, and then here: polycast up --token TOKEN",
+      "Restore the machine's backup. Or run polycast token create --name NAME on a seed, with this machine's name, and then here: echo TOKEN | polycast up --token -",
     status: 500,
   },
   'trust-unreadable': {

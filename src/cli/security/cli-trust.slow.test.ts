@@ -7,10 +7,11 @@ import test from 'node:test'
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
 const { run } = await import('../testing/test-cli.ts')
 
-test('tokens are made, listed and removed; the last line is for the machine, or for whoever orders', async (t) => {
+test('tokens are made, listed and removed; a pipe gets the token alone, and the line for a machine hides it from ps', async (t) => {
   const api = await TestApi.open(t, ['s', 'n1'])
   const made = await run(api, 'token', 'create', '--name', 'web7', '--uses', '1', '--ttl', '15m')
-  assert.match(made.stdout, /^polycast join \S+ --token pc1\.[\w-]{67}\n$/, made.stderr)
+  assert.match(made.stdout, /^pc1\.[\w-]{67}\n$/, made.stderr)
+  assert.match(made.stderr, new RegExp(`^  echo ${made.stdout.trim()} \\| (?:sudo )?polycast up --join \\S+ --token -$`, 'm'))
   const access = await run(api, 'token', 'create', '--role', 'deliver', '--to', 'role=web', '--dest', 'app')
   assert.match(access.stdout, /^pca1\.\S+\n$/, access.stderr)
   const listed = await run(api, 'token', 'ls')
@@ -65,12 +66,18 @@ test('a machine is prepared without an agent, and told what is wrong with its to
   const config = join(api.bed.directory, 'agent.yaml')
   writeFileSync(config, 'bind: 0.0.0.0\n')
   const made = await run(api, 'init', '--config', config, '--data', data, '--name', 'a', '--address', 'a.example:1234', '--json')
-  const { command, name } = JSON.parse(made.stdout) as { command: string; name: string }
-  assert.deepEqual([name, command.startsWith('polycast join a.example:1234 --token pc1.')], ['a', true])
+  const {
+    command,
+    name,
+    token: first,
+    expiresAt,
+  } = JSON.parse(made.stdout) as Record<'command' | 'name' | 'token', string> & { expiresAt: number }
+  assert.deepEqual([name, command], ['a', `echo ${first} | polycast join a.example:1234 --token -`])
+  assert.ok(expiresAt <= Date.now() + 3_600_000, 'the first token ends within an hour')
   const other = join(api.bed.directory, 'other')
   for (const [token, text] of [
     ['pc1.abc', /not a join token: it has 7 characters/],
-    [command.slice(command.indexOf('pc1.')), /did not issue a certificate: connection refused/],
+    [first, /did not issue a certificate: connection refused/],
   ] as const) {
     const joined = await run(api, 'join', '127.0.0.1:9', '--token', token, '--data', other)
     assert.notEqual(joined.code, 0)

@@ -38,8 +38,9 @@ function addTokens(program: Command): void {
     .optionsGroup('Tokens for machines:')
     .option('--uses <n>', 'admit this many machines; any number by default')
     .option('--group [name]', 'let its machines take the names of those of the group that have left or are dead')
-    .option('--tag <key=value>', 'with --group or --limited: give its machines a tag that they cannot change; may be repeated', collect)
+    .option('--tag <key=value>', 'give its machines a tag that they cannot change; may be repeated', collect)
     .option('--limited', 'its machines only receive: no gossip key, no events, and nothing of other sites')
+    .option('--reset-rights', 'with --name: drop the limits and fixed tags that the name had; it keeps them otherwise')
     .option(
       '--allow <service>',
       'with --limited: images or cache; seeds ask registries or upstreams for its machines; may be repeated',

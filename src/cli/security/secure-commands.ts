@@ -1,4 +1,5 @@
 /** `polycast init` and `polycast join … --token`: make this machine a member of a secured cluster, before its agent runs. */
+import { joinLine } from '../../agent/base/certificates/join-line.ts'
 import type { ResolvedConfig } from '../../agent/operations/config/resolve.ts'
 import { failure } from '../client/failure.ts'
 import { formatTime } from '../terminal/formatting.ts'
@@ -17,20 +18,21 @@ export const DEFAULT_SWARM_PORT = 7947
 
 /** Runs `init`. The last line is the command for all other machines. */
 export async function init(options: SecureOptions & { readonly address?: string }): Promise<number> {
-  const [{ beginCluster, invite, joinLine }, { Issuer }, { ownPlaces }, { makeApiToken }, { endRetirement }] = await Promise.all([
-    import('../../agent/security/trust/secure-node.ts'),
-    import('../../agent/base/certificates/issuer.ts'),
-    import('../../agent/operations/setup/own-place.ts'),
-    import('../../agent/security/access/api-token.ts'),
-    import('../../agent/operations/startup/retirement.ts'),
-  ])
+  const [{ beginCluster, FIRST_INVITATION, invite, placesText }, { Issuer }, { ownPlaces }, { makeApiToken }, { endRetirement }] =
+    await Promise.all([
+      import('../../agent/security/trust/secure-node.ts'),
+      import('../../agent/base/certificates/issuer.ts'),
+      import('../../agent/operations/setup/own-place.ts'),
+      import('../../agent/security/access/api-token.ts'),
+      import('../../agent/operations/startup/retirement.ts'),
+    ])
   const { config, origins } = await configOf(options)
   const [place] = ownPlaces(config, origins.advertise.source !== 'default', options.address)
   await beginCluster(config.dataDirectory, options.name ?? config.name, place, options.address !== undefined)
   await endRetirement(config.dataDirectory)
   await makeApiToken(config.dataDirectory)
-  const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })
-  const command = joinLine([{ host: place.host, port: place.swarmPort }], token)
+  const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), FIRST_INVITATION)
+  const command = joinLine(placesText([{ host: place.host, port: place.swarmPort }]), token)
   const name = options.name ?? config.name
   if (options.json === true) process.stdout.write(`${JSON.stringify({ name, command, token, expiresAt })}\n`)
   else

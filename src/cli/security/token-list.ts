@@ -1,20 +1,8 @@
 /** `polycast token ls`. */
-import type { TokenLimits } from '../../agent/base/certificates/material.ts'
+import { limitFlags } from '../../agent/base/certificates/token-flags.ts'
 import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { formatTable, formatTime } from '../terminal/formatting.ts'
-
-/** The flags of `token create`, by the limits that they set. */
-const FLAGS: Readonly<Record<keyof TokenLimits, string>> = {
-  to: '--to',
-  destinations: '--dest',
-  owners: '--owner',
-  contents: '--content',
-  publish: '--publish',
-  subscribe: '--subscribe',
-  sendStreams: '--send-stream',
-  playStreams: '--play-stream',
-}
 
 /** Runs `token ls`. */
 export async function listTokens(context: Context): Promise<void> {
@@ -39,14 +27,6 @@ function lastUseText({ lastUsedAt, lastUsedOn, serial, limits, usedBy }: ListedT
   return usedBy.length > 0 || (serial !== undefined && limits === undefined) ? 'unknown' : 'never'
 }
 
-function limitsText({ role, limits, group, tags = {}, memberLimits }: ListedToken): string {
-  if (role === 'deliver' && limits === undefined) return 'unknown'
-  const given: TokenLimits = limits ?? memberLimits ?? {}
-  const keys = Object.keys(FLAGS) as (keyof TokenLimits)[]
-  return [
-    ...(memberLimits === undefined ? [] : ['--limited', ...(memberLimits.services ?? []).map((service) => `--allow ${service}`)]),
-    ...(group === undefined ? [] : [group.includes('=') ? '--group' : `--group ${group}`]),
-    ...Object.entries(tags).map(([key, value]) => `--tag ${key}=${value}`),
-    ...keys.flatMap((key) => [given[key] ?? []].flat().map((value) => `${FLAGS[key]} ${value}`)),
-  ].join(' ')
+function limitsText(token: ListedToken): string {
+  return token.role === 'deliver' && token.limits === undefined ? 'unknown' : limitFlags(token).join(' ')
 }

@@ -1,5 +1,7 @@
 /** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
 import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
+import { joinLine, seedsIn } from '../../agent/base/certificates/join-line.ts'
+import { commandFor } from '../../agent/base/certificates/token-flags.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { tagsOf } from '../arguments/tag-pairs.ts'
@@ -29,6 +31,7 @@ export interface TokenOptions {
   readonly group?: string | true
   readonly tag?: string[]
   readonly limited?: boolean
+  readonly resetRights?: boolean
   readonly allow?: string[]
   readonly ttl?: string
   readonly to?: string
@@ -41,7 +44,7 @@ export interface TokenOptions {
   readonly playStream?: string[]
 }
 
-/** Runs `token create`. The last line is the command for machines, or the token itself. */
+/** Runs `token create`. A terminal gets the line for a new machine. A pipe or a file gets the token alone. */
 export async function createToken(context: Context, options: TokenOptions): Promise<void> {
   const { name, uses, ttl, to, dest, publish, subscribe, sendStream: sendStreams, playStream: playStreams } = options
   const isLive = options.limited !== true && (publish ?? subscribe ?? sendStreams ?? playStreams) !== undefined
@@ -63,6 +66,7 @@ export async function createToken(context: Context, options: TokenOptions): Prom
     group: options.group === true ? '' : options.group,
     tags: options.tag && (await tagsOf('--tag', options.tag)),
     isLimited: options.limited,
+    resetsRights: options.resetRights,
     services: services as TokenOrder['services'],
     lifetimeMs,
     to,
@@ -76,13 +80,11 @@ export async function createToken(context: Context, options: TokenOptions): Prom
   if (made.missing !== undefined)
     context.note(`only this seed has the token, until one of these is back: ${made.missing.map(printable).join(', ')}\n`)
   const until = `until ${formatTime(made.expiresAt)}`
-  const upLine = made.command?.replace('polycast join', 'polycast up --join')
-  if (upLine === undefined) context.note(`${API_TOKENS[role ?? ''] ?? 'Token'}, valid ${until}. Set it as POLYCAST_TOKEN:\n`)
-  else if (process.stdout.isTTY) context.note(`Run this on the new machine, ${until}:\n`)
-  else context.note(`Run this on the new machine, ${until}:\n  ${upLine}\nOr, to join without starting the agent:\n`)
-  // Without a terminal, the `join` command is printed instead of `up`. Scripts run this line, and do not expect it to start an agent.
-  const line = process.stdout.isTTY ? upLine : made.command
-  context.print(`${line ?? made.token}\n`)
+  const seeds = seedsIn(made.command ?? '')
+  const line = seeds && joinLine(seeds, made.token, `${process.env['SUDO_USER'] === undefined ? '' : 'sudo '}polycast up --join`)
+  if (line === undefined) context.note(`${API_TOKENS[role ?? ''] ?? 'Token'}, valid ${until}. Set it as POLYCAST_TOKEN:\n`)
+  else context.note(`Run this on the new machine, ${until}:\n${process.stdout.isTTY ? '' : `  ${line}\n`}`)
+  context.print(`${process.stdout.isTTY ? (line ?? made.token) : made.token}\n`)
 }
 
 /** Runs `token rm`. */
@@ -106,8 +108,10 @@ export async function revoke(context: Context, name: string, options: { readonly
   context.report(result, () => `${printable(name)} is shut out\n`)
   if (!result.isKnown)
     context.note(`no member called ${printable(name)} was ever seen here; only a token that is made from now on admits one\n`)
-  for (const { id, usedBy } of result.removedTokens ?? []) {
-    context.note(`token ${printable(id)} is removed, because ${printable(name)} may know it; make another with: polycast token create\n`)
+  for (const token of result.removedTokens ?? []) {
+    const { id, usedBy } = token
+    const another = printable(commandFor(token))
+    context.note(`token ${printable(id)} is removed, because ${printable(name)} may know it; make another with: ${another}\n`)
     const others = usedBy.filter((one) => one !== name).map(printable)
     if (others.length > 0) context.note(`these have joined with it too, and are not revoked by this: ${others.join(', ')}\n`)
   }
@@ -139,8 +143,8 @@ export async function rotateAuthority(context: Context, options: { readonly forg
         'the earlier one and its tokens are trusted until: polycast ca rotate --forget\n',
     )
   const { endedTokens = [] } = result
-  if (endedTokens.length > 0)
-    context.note(`these tokens have ended with them; make new ones with: polycast token create\n${tokenLines(endedTokens)}`)
+  const remade = endedTokens.map((token) => `${tokenLines([token])}    ${printable(commandFor(token))}\n`)
+  if (remade.length > 0) context.note(`these tokens have ended with them; the command below each makes a new one\n${remade.join('')}`)
   tellLapses(context, result.lapsedOrders)
   return tellMissing(context, result.missing)
 }

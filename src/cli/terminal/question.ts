@@ -6,13 +6,25 @@ import { unlessAborted } from '../../agent/base/waiting.ts'
 
 /** Reads a line; undefined after Ctrl-D. The terminal itself edits the line, so Ctrl-C stays a signal. Rejects when `signal` aborts. */
 export async function askLine(question: string, signal: AbortSignal): Promise<string | undefined> {
-  const lines = createInterface({ input: process.stdin, terminal: false })
+  const input = terminalInput()
+  if (input === undefined) return undefined
+  // In a pipeline, sudo passes keys on only once its command has read the terminal or set its mode. Node waits without reading.
+  if (input !== process.stdin) input.setRawMode(true).setRawMode(false)
+  const lines = createInterface({ input, terminal: false })
   process.stderr.write(question)
   try {
     return (await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)).value as string | undefined
   } finally {
     lines.close()
+    if (input !== process.stdin) input.destroy()
   }
+}
+
+/** Whether there is a terminal to ask at, even if standard input is a pipe. */
+export function canAsk(): boolean {
+  const input = terminalInput()
+  if (input !== process.stdin) input?.destroy()
+  return input !== undefined
 }
 
 /**

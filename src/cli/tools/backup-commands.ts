@@ -1,5 +1,5 @@
 /** `polycast backup` and `polycast restore`. Both work on the data directory itself, and need no agent. */
-import { statSync } from 'node:fs'
+import { fchmodSync, fstatSync, statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { BackupHead, ContentChoice } from '../../agent/operations/backup/backup-layout.ts'
@@ -45,6 +45,8 @@ export async function backup(file: string, options: BackupOptions): Promise<numb
   const made = makeBackup({ directory, contents: options.contents ?? 'essential', version: version() }, (ended) => (summary = ended))
   const pieces = interruptible(made)
   try {
+    // The shell has made the file of `backup - > FILE` with its umask, which usually lets all users read it.
+    if (file === '-' && fstatSync(1).isFile() && (fstatSync(1).mode & 0o077) !== 0) fchmodSync(1, 0o600)
     if (file === '-') await pipeline(pieces, process.stdout, { end: false })
     else await writePrivate(await absolutePath(file, 'backup'), pieces, options.overwrite === true)
   } catch (error) {

@@ -21,10 +21,13 @@ export function addUp(program: Command): void {
     .option('--json', 'print JSON, and ask no questions')
     .addHelpText(
       'before',
-      examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token pc1.… --tag role=web', 'polycast up --ssh hosts.txt'),
+      examples('polycast up', 'polycast up --join 10.0.0.1:7947 --token - --tag role=web < token.txt', 'polycast up --ssh hosts.txt'),
     )
     .optionsGroup('Joining a cluster:')
-    .option('--token <token>', 'join with this token from polycast up or token create; - reads it from standard input')
+    .option(
+      '--token <token>',
+      'join with this token from polycast up or token create; - reads it from standard input, which hides it from ps',
+    )
     .option('--join <addresses>', 'join through these seeds instead of searching the network: HOST[:PORT], comma-separated')
     .option('--tag <key=value>', 'give this machine a tag, which lasts over restarts; may be repeated', collect)
     .optionsGroup('Creating a cluster:')

@@ -7,7 +7,7 @@ import { explain, INTERRUPTED } from '../client/failure.ts'
 import { readInput } from '../arguments/payload-input.ts'
 import { refuseRepeatedKeys } from '../arguments/tag-pairs.ts'
 import { count, formatTime, printable } from '../terminal/formatting.ts'
-import { askLine } from '../terminal/question.ts'
+import { askLine, canAsk } from '../terminal/question.ts'
 
 /** Runs `up`. */
 export async function up({ json = false, ...flags }: UpWish & { readonly json?: boolean }): Promise<number> {
@@ -19,7 +19,8 @@ export async function up({ json = false, ...flags }: UpWish & { readonly json?: 
   const signal = AbortSignal.any([context.interrupted, declined.signal])
   try {
     const { bringUp } = await import('../../agent/operations/setup/bring-up.ts')
-    const hasTerminal = process.stdin.isTTY && process.stderr.isTTY && !json && flags.token !== '-'
+    // The printed line pipes the token in, and its user is still asked about the service.
+    const hasTerminal = process.stderr.isTTY && !json && (flags.token === '-' ? !process.stdin.isTTY && canAsk() : process.stdin.isTTY)
     const result = await bringUp(wish, {
       tell: (line) => context.note(`${printable(line)}\n`),
       ask: hasTerminal ? (question) => ask(question, signal, declined) : undefined,
@@ -60,7 +61,10 @@ function reportOf(result: UpResult, wish: UpWish): string {
     state,
     invitation === undefined
       ? []
-      : [`To add a machine, run this on it until ${formatTime(invitation.expiresAt)}:`, `  ${sudo}${invitation.command}`],
+      : [
+          `To add a machine, run this on it until ${formatTime(invitation.expiresAt)}:`,
+          `  ${invitation.command.replace('| ', `| ${sudo}`)}`,
+        ],
     invitation === undefined && agent.isSeed
       ? ['To add a machine, run polycast up on it. This prints its token:', command('token create')]
       : [],

@@ -142,7 +142,7 @@ export async function firstMachine(
     address: ADDRESSES.neighbour,
     flags: ['--mirror', 'off'],
   })
-  const join = (await succeed(agent.cli('token', 'create'))).trim()
+  const join = `polycast join ${agent.swarm} --token ${(await succeed(agent.cli('token', 'create'))).trim()}`
   return { agent, sender: new Sender(cluster, agent, 'm', machine.at(folder)), join }
 }
 

@@ -332,7 +332,7 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
   async createToken(api) {
     const made = await api.ask('POST', '/v1/tokens', { body: { name: 'n3', uses: 1, lifetimeMs: 60_000 } })
     const { command } = made.json() as { command: string }
-    assert.match(command, /^polycast join \S+:2 --token pc1\.[\w-]{67}$/)
+    assert.match(command, /^echo pc1\.[\w-]{67} \| polycast join \S+:2 --token -$/)
     return [
       made,
       await api.ask('POST', '/v1/tokens', { body: { role: 'deliver', to: 'role=web', destinations: ['/srv/app'] } }),

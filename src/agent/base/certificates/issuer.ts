@@ -2,7 +2,7 @@
  * Issues certificates to machines that come with a token, and renews the ageing certificates of members. Only a seed can do this, since it
  * has the authority's key. The seed decides names and roles itself.
  */
-import { createPrivateKey, createPublicKey, hash, X509Certificate } from 'node:crypto'
+import { createPrivateKey, createPublicKey, hash, verify, X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { isDeepStrictEqual } from 'node:util'
 import { fail } from '../errors.ts'
@@ -11,6 +11,7 @@ import type { Authority, Grant } from './certificates.ts'
 import { hostsOf, isOwnAddress, normalHost, provenHosts } from './certified-hosts.ts'
 import { readState, signState, withoutKeys } from './cluster-state.ts'
 import type { ClusterState, SignedState } from './cluster-state.ts'
+import { formerText } from './join-token.ts'
 import { noteKeyHolders } from './key-holders.ts'
 import type { Identity, Role, TrustMaterial } from './material.ts'
 import { identityOf, PeerCheck } from './peer-check.ts'
@@ -20,6 +21,7 @@ import { readSeedPlaces } from './seed-places.ts'
 import type { SeedPlace } from './seed-places.ts'
 import { hashOfSecret, TokenLog } from './token-log.ts'
 import { TrustFiles } from './trust-files.ts'
+import type { LimitedMember } from '../rights/member-limits.ts'
 import { Queues } from '../queues.ts'
 
 const DAY_MS = 86_400_000
@@ -52,8 +54,8 @@ export interface Application {
   readonly certifiedAt?: number | undefined
   /** The machine is a plain member already. Only a seed token changes anything for it, so no other token is checked or used up. */
   readonly isMember?: boolean | undefined
-  /** The machine is a limited member already. If it shows no token, the answer has the tags that a seed has given it since it joined. */
-  readonly isLimited?: boolean | undefined
+  /** Set if the machine is a limited member already. If it shows no token, the answer has the tags that a seed has given it since. */
+  readonly limited?: LimitedMember | undefined
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
 }
@@ -66,6 +68,12 @@ export interface RenewalWish {
   readonly secret?: string | undefined
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
+}
+
+/** The certificate of a machine that takes a new name and a new key, PEM, and `formerText` signed by its former key, base64. */
+export interface Former {
+  readonly certificate: string
+  readonly signature: string
 }
 
 export interface Admission {
@@ -124,18 +132,26 @@ export class Issuer {
    * self-made or an earlier one of this cluster. Errors: those of `admit`, not-a-seed.
    */
   async join(
-    request: { secret: string; wish: string; shown: X509Certificate; address: string; isOutbound?: boolean },
+    request: { secret: string; wish: string; shown: X509Certificate; address: string; isOutbound?: boolean; former?: Former | undefined },
     admit: Admit,
   ): Promise<Enrolment> {
-    const { secret, wish, shown, address, isOutbound } = request
+    const { secret, wish, shown, address, isOutbound, former } = request
     const authority = await this.authority()
-    const certifiedName = await this.#certifiedName(shown)
+    const earlier = (former && provenBy(former, secret)) ?? shown
+    const certifiedName = await this.#certifiedName(earlier)
     const keyHash = keyHashOf(shown)
     // A machine's name becomes a host name in its certificate. If it took one of this seed's host names, it could impersonate the seed's
     // API.
     if (wish !== (await this.#ownName()) && hostsOf(await this.#own()).includes(wish.toLowerCase()))
       throw fail('name-taken', { name: wish })
-    const owner = await admit({ secretHash: hashOfSecret(secret), wish, keyHash, certifiedName, certifiedAt: issuedAt(shown), isOutbound })
+    const owner = await admit({
+      secretHash: hashOfSecret(secret),
+      wish,
+      keyHash,
+      certifiedName,
+      certifiedAt: issuedAt(earlier),
+      isOutbound,
+    })
     await this.inTurn(() => this.noteNames([owner.name]))
     return this.#enrolment(authority, { publicKey: shown.publicKey, owner, addresses: [address] })
   }
@@ -148,8 +164,9 @@ export class Issuer {
     const authority = await this.authority()
     const certified = await this.memberOf(shown)
     const { name } = certified
-    const question = { secretHash: '', wish: name, keyHash: keyHashOf(shown), isLimited: true }
-    const { tags = certified.tags } = (certified.memberLimits && (await admit?.(question))) ?? {}
+    const limited = certified.memberLimits && { tags: certified.tags ?? {}, limits: certified.memberLimits, certifiedAt: issuedAt(shown) }
+    const question = { secretHash: '', wish: name, keyHash: keyHashOf(shown), limited }
+    const { tags = certified.tags } = (limited && (await admit?.(question))) ?? {}
     const owner = { ...certified, tags }
     const grant = { publicKey: shown.publicKey, owner, addresses: [address] }
     const isOld = isDue(shown, authority.certificate, this.#now()) || !isDeepStrictEqual(tags, certified.tags)
@@ -163,7 +180,7 @@ export class Issuer {
         certifiedName: name,
         certifiedAt: issuedAt(shown),
         isMember: true,
-        isLimited: owner.memberLimits !== undefined,
+        limited,
         isOutbound,
       }
       if ((await admit(application)).role === 'seed') return this.promote(shown, name, address)
@@ -372,6 +389,17 @@ export function checkName(name: string): void {
 /** Whether a certificate needs renewal: it is old, or its issuer is not the given (newest) authority. */
 export function isDue(certificate: X509Certificate, authority: string, now: number): boolean {
   return now > issuedAt(certificate) + RENEW_AFTER_MS || !certificate.verify(createPublicKey(authority))
+}
+
+/** Errors: bad-request. */
+function provenBy({ certificate, signature }: Former, secret: string): X509Certificate {
+  try {
+    const parsed = new X509Certificate(certificate)
+    if (verify('sha256', formerText(secret), parsed.publicKey, Buffer.from(signature, 'base64'))) return parsed
+  } catch {
+    // It is no certificate, and is refused like a false signature.
+  }
+  throw fail('bad-request', { reason: 'the machine does not have the key of its former certificate' })
 }
 
 function keyHashOf({ publicKey }: X509Certificate): string {

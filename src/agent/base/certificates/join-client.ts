@@ -1,6 +1,5 @@
 /** A machine's side of the conversation in which it gets a certificate from a seed (join-protocol.ts). */
-import { createPublicKey } from 'node:crypto'
-import type { X509Certificate } from 'node:crypto'
+import { createPublicKey, sign, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { connect } from 'node:tls'
@@ -17,7 +16,7 @@ import type { ClusterState } from './cluster-state.ts'
 import type { Enrolment, RenewalWish } from './issuer.ts'
 import { CONVERSATION_MS, JOIN_PROTOCOL } from './join-protocol.ts'
 import type { EnrolmentAnswer, EnrolmentRequest, Greeting, ReachTrial } from './join-protocol.ts'
-import { authorityHash } from './join-token.ts'
+import { authorityHash, formerText } from './join-token.ts'
 import type { JoinToken } from './join-token.ts'
 import { jsonLine, jsonLines } from './json-lines.ts'
 import type { Identity, TrustMaterial } from './material.ts'
@@ -63,6 +62,8 @@ export interface Applicant {
   readonly key: string
   /** PEM, if the machine has an earlier certificate of this cluster. */
   readonly certificate?: string
+  /** The secrets of a machine that takes a new name and a new key. It keeps the rights of its former name. */
+  readonly former?: Pick<TrustMaterial, 'certificate' | 'key'> | undefined
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
 }
@@ -77,13 +78,17 @@ export async function requestJoin(
   applicant: Applicant,
 ): Promise<{ enrolment: Enrolment; authority: string }> {
   const { name, key, isOutbound, certificate = throwawayCertificate(applicant) } = applicant
+  const former = applicant.former && {
+    certificate: new X509Certificate(applicant.former.certificate).toString(),
+    signature: sign('sha256', formerText(secret), applicant.former.key).toString('base64'),
+  }
   let authority = ''
   const context = new PeerCheck({ authorities: [], certificate, key, revoked: [] }).context()
   const { enrolment } = await converse<{ enrolment: Enrolment }>(place, context, (greeting, seed) => {
     authority = greeting.authorities.find((pem) => authorityHash(pem) === hash) ?? ''
     if (authority === '') throw fail('join-token-foreign', { address: formatAddress(place.host, place.port) })
     checkSeed(place, seed, greeting, { authorities: [authority], certificate: '', key: '', revoked: [] })
-    return { type: 'join', secret, name, isOutbound }
+    return { type: 'join', secret, name, isOutbound, former }
   })
   return { enrolment, authority }
 }

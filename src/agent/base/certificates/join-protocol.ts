@@ -16,7 +16,7 @@
  */
 import type { ErrorBody } from '../errors.ts'
 import type { ClusterState } from './cluster-state.ts'
-import type { Enrolment, RenewalWish } from './issuer.ts'
+import type { Enrolment, Former, RenewalWish } from './issuer.ts'
 
 /** The name of the protocol (ALPN). */
 export const JOIN_PROTOCOL = 'polycast-join'
@@ -56,7 +56,13 @@ export interface Greeting {
 }
 
 export type EnrolmentRequest =
-  | { readonly type: 'join'; readonly secret: string; readonly name: string; readonly isOutbound?: boolean | undefined }
+  | {
+      readonly type: 'join'
+      readonly secret: string
+      readonly name: string
+      readonly isOutbound?: boolean | undefined
+      readonly former?: Former | undefined
+    }
   | ({ readonly type: 'renew' } & RenewalWish)
   | { readonly type: 'state' }
   | { readonly type: 'reach'; readonly isNameOnly: boolean }

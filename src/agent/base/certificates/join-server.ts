@@ -1,6 +1,7 @@
 /** A seed's side of the conversation in which machines get their certificates (join-protocol.ts). */
 import type { TLSSocket } from 'node:tls'
 import { fail, serialiseError } from '../errors.ts'
+import { isRecord } from '../../../core/lib/unknown-values.ts'
 import type { Admit, Issuer, RenewalWish } from './issuer.ts'
 import { CONVERSATION_MS } from './join-protocol.ts'
 import type { EnrolmentAnswer, Greeting, ReachQuestion, ReachTrial } from './join-protocol.ts'
@@ -56,10 +57,13 @@ async function answerRequest(
   if (request?.['type'] === 'state') return { state: await issuer.stateFor(certificate) }
   if (request?.['type'] === 'reach')
     return { trial: await tryReach({ name: (await issuer.memberOf(certificate)).name, isNameOnly: request['isNameOnly'] === true }) }
-  const { type, secret, name, isOutbound } = request ?? {}
+  const { type, secret, name, isOutbound, former: told } = request ?? {}
   if (type !== 'join' || typeof secret !== 'string' || typeof name !== 'string')
     throw fail('bad-request', { reason: 'it asks neither to join nor to renew a certificate' })
-  return { enrolment: await issuer.join({ secret, wish: name, shown: certificate, address, isOutbound: isOutbound === true }, admit) }
+  const former = isRecord(told) ? { certificate: String(told['certificate']), signature: String(told['signature']) } : undefined
+  return {
+    enrolment: await issuer.join({ secret, wish: name, shown: certificate, address, isOutbound: isOutbound === true, former }, admit),
+  }
 }
 
 function addressOf(socket: TLSSocket): string {

@@ -45,6 +45,11 @@ export function authorityHash(authority: string): string {
   return hash('sha256', new X509Certificate(authority).raw)
 }
 
+/** The text by which a machine proves that it has its former key. It holds the token's secret, so a proof counts for one token. */
+export function formerText(secret: string): Buffer {
+  return Buffer.from(`polycast former identity\n${secret}`)
+}
+
 function checkOf(body: Uint8Array): Buffer {
   return hash('sha256', body, 'buffer').subarray(0, CHECK_BYTES)
 }

@@ -21,6 +21,8 @@ export interface MadeToken {
   readonly tags?: Readonly<Record<string, string>> | undefined
   /** Set if its machines are limited members. */
   readonly memberLimits?: MemberLimits | undefined
+  /** Its machine gets only the limits and tags above, and keeps none that its name had. */
+  readonly resetsRights?: boolean | undefined
   /** The hash of the authority that it depends on. Tokens of earlier versions lack it. */
   readonly authority?: string | undefined
   /** Ms since 1970. */

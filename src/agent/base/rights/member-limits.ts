@@ -31,6 +31,8 @@ export interface MemberLimits extends LiveLimits {
 export interface LimitedMember {
   readonly tags: Readonly<Record<string, string>>
   readonly limits: MemberLimits
+  /** When its certificate was issued, ms since 1970. */
+  readonly certifiedAt: number
 }
 
 /** An event of a standing link, in the form that threads exchange. */

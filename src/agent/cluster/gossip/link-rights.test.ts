@@ -12,7 +12,7 @@ function till() {
   for (const [node, topic] of ['hq prices/eu', 'hq salaries', 'till sales/1', 'other sales/2'].map((pair) => pair.split(' ')))
     links.note(node!, `_polycast/topic/${topic}`, json({}))
   links.note('holder', '_polycast/held/x', json({ publisher: 'gone', head: { kind: 'topic', name: 'prices/us' } }))
-  return links.rightsOf('till', { tags: {}, limits: { subscribe: ['prices/**'], publish: ['sales/*'] } })
+  return links.rightsOf('till', { tags: {}, certifiedAt: 0, limits: { subscribe: ['prices/**'], publish: ['sales/*'] } })
 }
 
 test("of other members' state, a limited member sees versions and the keys of its own topics", () => {

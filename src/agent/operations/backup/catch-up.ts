@@ -17,7 +17,7 @@ import { identityOf } from '../../base/certificates/peer-check.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
 import { replacementTest } from '../../base/certificates/revocations.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
-import { keepEnrolment } from '../../security/trust/secure-node.ts'
+import { keepEnrolment, newGossipKey } from '../../security/trust/secure-node.ts'
 
 /** The nodes that know what has changed since the backup. */
 export interface Witnesses {
@@ -38,12 +38,17 @@ export interface CaughtUp {
 export async function catchUp(directory: string, { ask, isAlone }: Witnesses): Promise<CaughtUp | undefined> {
   if (isAlone || !(await new Issuer(directory).isSeed())) return undefined
   const files = new TrustFiles(directory)
-  const before = new Set((await readState(files)).revocations)
+  const backedUp = await readState(files)
+  const before = new Set(backedUp.revocations)
+  /** The time of the latest state whose keys of gossip are known. */
+  let keyedAt = backedUp.changedAt
   const from: string[] = []
   const reasons: string[] = []
   for (const place of ask) {
     try {
-      from.push(await learnFrom(place, files))
+      const { name, state } = await learnFrom(place, files)
+      from.push(name)
+      if (state.gossipKeys.length > 0) keyedAt = Math.max(keyedAt, state.changedAt)
     } catch (raw) {
       const error = asPolycastError(raw)
       if (error.code === 'restore-twin' || error.code === 'no-space') throw error
@@ -52,14 +57,19 @@ export async function catchUp(directory: string, { ask, isAlone }: Witnesses): P
     }
   }
   if (from.length === 0 || reasons.length > 0) throw fail('restore-unconfirmed', { reason: reasons.join('; ') || 'no member was named' })
-  const { revocations } = await readState(files)
+  const state = await readState(files)
+  // Limited members have no keys to tell, and a machine that was revoked since knows those of the backup. So the seed makes a new key, and
+  // the other members get it at their next renewal.
+  if (state.changedAt > keyedAt)
+    await adoptState(files, { ...state, changedAt: Math.max(Date.now(), state.changedAt + 1), gossipKeys: [newGossipKey()] })
+  const { revocations } = state
   const isReplacement = replacementTest(revocations)
   const added = revocations.filter((line) => !before.has(line) && !isReplacement(line))
   return { from, revoked: [...new Set(added.map((line) => line.split(' ')[1] ?? ''))] }
 }
 
-/** Returns the member's name. */
-async function learnFrom(place: SwarmPlace, files: TrustFiles): Promise<string> {
+/** Returns the member's name, and the state that it has told. */
+async function learnFrom(place: SwarmPlace, files: TrustFiles): Promise<{ name: string; state: ClusterState }> {
   const material = await readMaterial(files.dataDirectory)
   if (material === undefined) throw fail('not-secured', {})
   const { state, member } = await requestState(place, material)
@@ -68,7 +78,7 @@ async function learnFrom(place: SwarmPlace, files: TrustFiles): Promise<string> 
   // A seed signs its answer, and has the key of a new authority.
   if (member.role === 'seed') await keepEnrolment(files, await requestRenewal(place, material), material.authorities)
   await adoptUnsigned(files, state)
-  return member.name
+  return { name: member.name, state }
 }
 
 /** No signature covers a member's answer. So the answer may end the trust in an authority, but never add one. */
@@ -80,5 +90,5 @@ async function adoptUnsigned(files: TrustFiles, told: ClusterState): Promise<voi
   const changedAt = Math.min(told.changedAt, Date.now() + CLOCK_TOLERANCE_MS)
   await adoptState(files, { ...told, changedAt, authorities: own.authorities.filter((pem) => told.authorities.includes(pem)) })
   // `polycast keys` changes the keys without a new state.
-  if (isCurrent) await files.write('gossip-keys', `${JSON.stringify(told.gossipKeys)}\n`)
+  if (isCurrent && told.gossipKeys.length > 0) await files.write('gossip-keys', `${JSON.stringify(told.gossipKeys)}\n`)
 }

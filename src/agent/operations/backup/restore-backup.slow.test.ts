@@ -11,6 +11,10 @@ import { packTar, type TarHeader } from 'modern-tar'
 import { Random } from '../../../core/lib/random.ts'
 import type { InboundRecord, OrderRecord } from '../../deliveries/orders/ledger/ledger-records.ts'
 import { Ledger } from '../../deliveries/orders/ledger/ledger.ts'
+import type { Change } from '../../cluster/records/records.ts'
+import { claimRecord } from '../../security/trust/claims.ts'
+import { recordedRights, restoreMarkIn } from '../../security/trust/name-rights.ts'
+import { tokenRecord } from '../../security/trust/token-records.ts'
 import { RecordStore } from '../../cluster/records/record-store.ts'
 import { encodeRecord } from '../../base/files/file-framing.ts'
 import { lockDirectory } from '../../transfer/store/lock.ts'
@@ -196,6 +200,23 @@ test('open work and tokens for joining do not come back; history, names and toke
   assert.deepEqual([...after.inbounds.keys()], ['told'])
   assert.equal(after.gets.get('get')?.ended?.isCancelled, true)
   assert.deepEqual([...kept.subjects()], ['delivery/ended', 'name/app', 'token/removed', 'token/orders'])
+})
+
+test('the rights of a name outlast the token that told them, and are marked as those of the backup', async (t) => {
+  const directory = temporaryDirectory(t)
+  const records = await RecordStore.open(join(directory, 'records'))
+  const put = (subject: string, { key, value }: Change): Promise<boolean> =>
+    records.put(subject, [{ key, value: JSON.stringify(value), by: 'a', term: 0, stamp: 1, at: 1 }])
+  const rights = { tags: { role: 'till' }, memberLimits: {} }
+  await put('token/join', tokenRecord({ id: 'fleet', role: 'node', createdAt: 1, expiresAt: 2, ...rights }))
+  await put('machine/till', claimRecord('first', { name: 'till', who: 'key', at: 1, token: 'fleet' }))
+  await records.close()
+  const target = temporaryDirectory(t)
+  const { createdAt } = await restore(await backupOf(directory), target)
+  const kept = await RecordStore.open(join(target, 'records'))
+  const till = kept.get('machine/till')!
+  await kept.close()
+  assert.deepEqual([recordedRights(till), restoreMarkIn(till)], [rights, { at: createdAt, hasEnded: false }])
 })
 
 test('the state files are those of one instant, although another process writes them', async (t) => {

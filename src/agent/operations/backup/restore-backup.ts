@@ -76,8 +76,8 @@ async function restoreLocked(order: RestoreOrder): Promise<Restored> {
     try {
       await mkdir(staging, { mode: 0o700 })
       const head = await readBackup(source, (file) => unpackFile(staging, file, order))
-      const dropped = await dropOutdated(staging, head.createdAt)
       const caughtUp = await catchUp(staging, order)
+      const dropped = await dropOutdated(staging, head.createdAt)
       // A backup from another machine is meant to replace that machine. It is marked as a known copy, so that `polycast up` need not ask.
       if (await isFromOtherMachine(staging)) await markAsCopy(staging)
       await handOver(staging, directory)

@@ -18,7 +18,8 @@ export function rightsFindings(members: readonly Member[]): Finding[] {
       sentence:
         'Some outbound members have the gossip key, see the whole cluster, and can run its event handlers. So can a thief who has one.',
       evidence: [`not limited: ${namesOf(full)}`],
-      advice: 'If such a machine only receives, revoke it, and join it again with a token from: polycast token create --limited',
+      advice:
+        'If such a machine only receives, revoke it, and join it again with a token from: polycast token create --name NAME --limited',
     })
   if (older.length > 0 && expected.some(isLimited))
     findings.push({

@@ -16,11 +16,10 @@ import type { Standing } from './introductions.ts'
 /** The most members that a finding's evidence names. */
 const MAX_NAMED = 3
 const SET_CLOCK = 'timedatectl set-ntp true'
-const JOIN_AGAIN = 'run polycast token create on a seed, then run the command it prints on that machine'
 
 /** In a secured cluster the seeds hand out the gossip key, so the advice to set one by hand does not apply. */
 const KEY_FINDINGS: readonly FindingCode[] = ['encrypted-there', 'plain-there', 'unreadable-senders', 'wrong-key']
-const KEY_ADVICE = `Run polycast doctor on that machine: it may be revoked, belong to another cluster, or reach no seed. To admit it, ${JOIN_AGAIN}.`
+const KEY_ADVICE = `Run polycast doctor on that machine: it may be revoked, belong to another cluster, or reach no seed. To admit it, ${joinAgain('NAME')}.`
 
 export function withStanding(report: FullReport, standing: Standing): FullReport {
   const { node, examined } = report
@@ -114,8 +113,13 @@ function refusal(name: string, { code, message, advice }: PolycastError, evidenc
   return { code: 'certificate-refused', severity: 'problem', sentence: message, evidence, advice }
 }
 
+/** A token for the name gives a machine the limits and fixed tags that it had. */
+function joinAgain(name: string): string {
+  return `run polycast token create --name ${name} on a seed, then run the command it prints on that machine`
+}
+
 function revoked(name: string, evidence: readonly string[]): Finding {
-  const advice = `If that was meant, stop its agent. To readmit it, ${JOIN_AGAIN}.`
+  const advice = `If that was meant, stop its agent. To readmit it, ${joinAgain(name)}.`
   return { code: 'revoked', severity: 'problem', sentence: `${name} was revoked: the cluster shuts it out.`, evidence, advice }
 }
 

@@ -2,6 +2,7 @@
 import { formatAddress, isLoopback, parseAddress } from '../../base/addresses.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
+import { seedsIn } from '../../base/certificates/join-line.ts'
 import { readJoinToken } from '../../base/certificates/join-token.ts'
 import { OPTIONS, type AgentConfig } from '../config/options.ts'
 import { surveyNetworks } from '../../transfer/multicast/discovery/survey.ts'
@@ -38,7 +39,7 @@ export async function chooseCluster(wish: UpWish, config: AgentConfig, operator:
     const answer = (await operator.ask('Paste the token or its whole line, or type "new" to begin another cluster: ')).trim()
     if (answer.toLowerCase() === 'new') return { type: 'begin' }
     const token = /\bpc1\.[\w-]*/.exec(answer)?.[0] ?? answer
-    const named = /\b(?:--)?join (\S+)/.exec(answer)?.[1]
+    const named = seedsIn(answer)
     try {
       readJoinToken(token)
       return { type: 'join', places: named === undefined ? places : placesIn(named), token, isPasted: named !== undefined }

@@ -62,7 +62,7 @@ export async function findStanding({ dataDirectory, ...config }: AgentConfig, wi
   if (await isFromOtherMachine(dataDirectory)) throw fail('data-dir-copied', { path: dataDirectory, name })
   // A directory that was copied within one machine, or to a machine with the same id, may simply have been moved. So it only gets a note.
   if ((await findOriginal(dataDirectory, await describeOwner(dataDirectory, ''))) === undefined) return { type: 'member', seeds }
-  const advice = 'Only if the original will run again, make this a machine of its own: polycast up --name NAME --token TOKEN'
+  const advice = 'Only if the original will run again, make this a machine of its own: echo TOKEN | polycast up --name NAME --token -'
   return {
     type: 'member',
     seeds,

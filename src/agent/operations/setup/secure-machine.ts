@@ -5,9 +5,11 @@ import { fail, isPolycastError } from '../../base/errors.ts'
 import { makeApiToken } from '../../security/access/api-token.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import type { SwarmPlace } from '../../base/certificates/join-client.ts'
+import { joinLine } from '../../base/certificates/join-line.ts'
 import { readOutboundMark } from '../../base/certificates/outbound-mark.ts'
+import { readMaterial } from '../../base/certificates/read-material.ts'
 import { ownPlaces } from './own-place.ts'
-import { beginCluster, invite, placesText, type Joined, type JoinTerms } from '../../security/trust/secure-node.ts'
+import { beginCluster, FIRST_INVITATION, invite, placesText, type Joined, type JoinTerms } from '../../security/trust/secure-node.ts'
 import { givenPlaces, lookForSeeds, placesIn, type ClusterChoice } from './cluster-choice.ts'
 import { joinAt, prepareEntry } from './join-machine.ts'
 import type { Machine } from './machine-state.ts'
@@ -31,7 +33,9 @@ export interface Secured {
 /** The first step for a machine that is `renamed` or `damaged`. Its agent may still run. Errors: those of joining, no-seed-found. */
 export async function joinAnew(standing: Standing, machine: Machine, wish: UpWish, operator: Operator): Promise<void> {
   const places = await seedsToJoin(standing, machine, wish, operator)
-  await joinAt(await identityFolder(machine.config.dataDirectory), await termsOf(machine, wish), places, wish.token!)
+  const { dataDirectory } = machine.config
+  const former = standing.type === 'renamed' ? await readMaterial(dataDirectory) : undefined
+  await joinAt(await identityFolder(dataDirectory), { ...(await termsOf(machine, wish)), former }, places, wish.token!)
 }
 
 /**
@@ -71,9 +75,9 @@ async function begin({ config, origins }: Machine, wish: UpWish, { tell }: Opera
   const places = ownPlaces(config, origins.advertise.source !== 'default', wish.address)
   await beginCluster(config.dataDirectory, wish.name ?? config.name, places[0], wish.address !== undefined)
   if (isLoopback(places[0].host)) tell(NO_ADDRESS)
-  const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), { role: 'node' })
+  const { token, expiresAt } = await invite(new Issuer(config.dataDirectory), FIRST_INVITATION)
   const seeds = placesText(places.map(({ host, swarmPort }) => ({ host, port: swarmPort })))
-  return { outcome: 'begun', seeds: [], invitation: { command: `polycast up --join ${seeds} --token ${token}`, token, expiresAt } }
+  return { outcome: 'begun', seeds: [], invitation: { command: joinLine(seeds, token, 'polycast up --join'), token, expiresAt } }
 }
 
 async function enter(

@@ -12,6 +12,16 @@ import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change, Reach, Records } from '../../cluster/records/records.ts'
 import type { Inferred } from '../../base/inferred.ts'
+import { memberLimits } from '../access/limits-schema.ts'
+
+/** The fixed tags and the limits of a machine. A full member that chooses all its tags has neither. */
+export type Rights = Inferred<typeof rights>
+export const rights = z.object({
+  tags: z.record(z.string(), z.string()).optional(),
+  memberLimits: memberLimits.optional(),
+  /** When a seed last changed the tags, ms since 1970. */
+  taggedAt: z.number().optional(),
+})
 
 /** A machine's hold on a name, or on one use of a token. */
 export type Claim = Inferred<typeof claim>
@@ -27,6 +37,8 @@ const claim = z.object({
   group: z.string().optional(),
   /** The machine took the name from another one, whose certificates end at the time of this claim. */
   isReplacing: z.boolean().optional(),
+  /** The rights that the machine has got with the name. */
+  rights: rights.optional(),
 })
 
 /** A claim that is to be made. */

@@ -16,7 +16,7 @@ import type { Gossip } from '../../cluster/gossip/gossip.ts'
 import { RecordBed } from '../../cluster/records/testing/record-bed.ts'
 import type { Records } from '../../cluster/records/records.ts'
 import { issue, makeAuthority, makeKey } from '../../base/certificates/certificates.ts'
-import { readState } from '../../base/certificates/cluster-state.ts'
+import { adoptState, readState, withoutKeys } from '../../base/certificates/cluster-state.ts'
 import { Issuer } from '../../base/certificates/issuer.ts'
 import type { Application } from '../../base/certificates/issuer.ts'
 import { requestRenewal } from '../../base/certificates/join-client.ts'
@@ -24,9 +24,10 @@ import type { SwarmPlace } from '../../base/certificates/join-client.ts'
 import { JOIN_PROTOCOL } from '../../base/certificates/join-protocol.ts'
 import { serveJoin } from '../../base/certificates/join-server.ts'
 import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
-import { fixedTags, PeerCheck } from '../../base/certificates/peer-check.ts'
+import { fixedTags, ownLimits, PeerCheck } from '../../base/certificates/peer-check.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
 import { revocation } from '../../base/certificates/revocations.ts'
+import { catchUp } from '../../operations/backup/catch-up.ts'
 import { STARTING_MS } from './machine-names.ts'
 import { beginCluster, invite, joinCluster, keepEnrolment } from './secure-node.ts'
 import type { Invitation } from './secure-node.ts'
@@ -60,7 +61,9 @@ class Seed {
     const bed = await RecordBed.open(t, ['s'], true)
     const seed = new Seed(join(directory, name), bed.of('s'))
     seed.recordsPath = bed.path('s')
-    await beginCluster(seed.dataDirectory, name, { host: '127.0.0.1', gossipPort: 7, swarmPort: 8 })
+    // A machine that has joined already only answers, as any member does.
+    if ((await readMaterial(seed.dataDirectory)) === undefined)
+      await beginCluster(seed.dataDirectory, name, { host: '127.0.0.1', gossipPort: 7, swarmPort: 8 })
     const secureContext = new PeerCheck((await readMaterial(seed.dataDirectory))!).context()
     const server = createServer((raw) => {
       if (seed.resetCount > 0) {
@@ -297,6 +300,39 @@ test("a group's tags stay in the certificate, which ends when another machine ta
   await assert.rejects(requestRenewal(seed.place, first), failsWith('certificate-replaced'))
   assert.equal((await requestRenewal(seed.place, await materialOf(directory, 'next'))).certificate, undefined)
   await assert.rejects(seed.joined(directory, 'n1', token), failsWith('name-reserved'))
+})
+
+test('a renamed machine with a new key keeps its limits, if it has the key of its former certificate', async (t) => {
+  const directory = await scratch(t)
+  const seed = await Seed.start(t, directory)
+  await seed.joined(directory, 'till', await seed.token({ tags: { role: 'till' }, memberLimits: {} }))
+  const [former, token] = [await materialOf(directory, 'till'), await seed.token()]
+  const rename = (key: string): Promise<unknown> =>
+    joinCluster(join(directory, 'next'), { wish: 'next', name: '', former: { ...former, key } }, [seed.place], token)
+  await assert.rejects(rename(makeKey()), failsWith('bad-request', /key of its former certificate/))
+  await rename(former.key)
+  const renamed = await materialOf(directory, 'next')
+  assert.deepEqual([fixedTags(renamed), ownLimits(renamed)], [{ role: 'till' }, {}])
+})
+
+test('a seed that is restored with the help of a limited member keeps its gossip key, unless the cluster has changed', async (t) => {
+  const directory = await scratch(t)
+  const seed = await Seed.start(t, directory)
+  await seed.joined(directory, 'till', await seed.token({ memberLimits: {} }))
+  const till = await Seed.start(t, directory, 'till')
+  const before = await readState(seed.issuer.files)
+  const restored = async (): Promise<readonly string[]> => {
+    await catchUp(seed.dataDirectory, { ask: [till.place], isAlone: false })
+    return (await readState(seed.issuer.files)).gossipKeys
+  }
+  assert.deepEqual(await restored(), before.gossipKeys)
+  await adoptState(till.issuer.files, {
+    ...withoutKeys(before),
+    changedAt: before.changedAt + 1,
+    revocations: [revocation('x', Date.now())],
+  })
+  const keys = await restored()
+  assert.deepEqual([keys.length, keys[0] === before.gossipKeys[0], await seed.issuer.isRevoked('x')], [1, false, true])
 })
 
 test('revoke recognises a seed that gossip has forgotten, and commands that end tokens list those tokens', async (t) => {

@@ -36,7 +36,7 @@ async function openSeeds(t: TestContext, terms: Record<string, Partial<MadeToken
         () => 'admitted',
         (error: unknown) => (error as Error).message,
       ),
-    becomes: (name: string, status: 'alive' | 'dead' | 'left', isSilent: boolean = false): void =>
+    becomes: (name: string, status: 'alive' | 'dead' | 'left', isSilent: boolean = status !== 'alive'): void =>
       void members.set(name, { status, changedAt: (clock.now += 5000), isSilent }),
   }
 }
@@ -52,6 +52,8 @@ test("a group's token takes the name of a machine of that group that is gone, an
   assert.match(await ask('web', 'a', '2'), /its holder is running/)
   becomes('a', 'alive', true)
   assert.match(await ask('web', 'a', '2'), /has not been declared dead/)
+  becomes('a', 'dead', false)
+  assert.match(await ask('web', 'a', '2'), /its agent still answers/, 'the gossip is forged')
   becomes('a', 'dead')
   assert.match(await ask('db', 'a', '2'), /not of the group db/)
   assert.match(await ask('plain', 'a', '2'), /Another machine of this cluster is called a/)

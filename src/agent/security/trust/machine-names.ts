@@ -16,7 +16,9 @@ import type { Issuer } from '../../base/certificates/issuer.ts'
 import { readKeyHolders } from '../../base/certificates/key-holders.ts'
 import type { MadeToken } from '../../base/certificates/token-log.ts'
 import { claimsOf, makeClaim, quorum } from './claims.ts'
-import type { Claim } from './claims.ts'
+import type { Claim, Rights } from './claims.ts'
+import { restoreMarkIn, givenIn, lastClaimIn, recordedRights, rightsChange, tagsChange } from './name-rights.ts'
+import type { LimitedMember } from '../../base/rights/member-limits.ts'
 import { CERTIFICATE_LIFETIME_MS } from '../../base/certificates/certificates.ts'
 
 /** The running cluster, as a seed needs it to pass names on. */
@@ -49,9 +51,6 @@ const PRUNED = 'pruned'
 /** The key of the group that the name's holder has entered after it joined. */
 const ADOPTED = 'adopted'
 const adoption = z.object({ who: z.string(), group: z.string() })
-/** The key of the tags that a seed has given the name's holder, which is a limited member. */
-const TAGS = 'tags'
-const givenTags = z.object({ who: z.string(), tags: z.record(z.string(), z.string()) })
 /** A machine that has just got a name keeps it for this long, even if its agent has not started yet. */
 export const STARTING_MS = 120_000
 
@@ -76,12 +75,12 @@ export class MachineNames {
 
   /** The claims that were ever made on a name, the oldest first. */
   async claims(name: string, silent: readonly string[] = []): Promise<Claim[]> {
-    return claimsOf(await this.#read(name, silent))
+    return claimsOf(await this.read(name, silent))
   }
 
   /** Whether a machine holds this name. */
   async isHeld(name: string): Promise<boolean> {
-    const records = await this.#read(name, [])
+    const records = await this.read(name)
     const { holder } = await this.#holderOf(name, records)
     return this.#fleet.member(name) !== undefined || (holder !== undefined && !this.#isPruned(holder, records))
   }
@@ -102,31 +101,47 @@ export class MachineNames {
   /** Puts a member that joined without a group into one. Errors: those of the disk. */
   async adopt(name: string, group: string): Promise<void> {
     await this.#queues.run(name, async () => {
-      const records = await this.#read(name, [])
+      const records = await this.read(name)
       const { holder } = await this.#holderOf(name, records)
       if (holder === undefined || groupOf(holder, records) !== undefined) return
       await this.#records.write(subjectOf(name), [{ key: ADOPTED, value: { who: holder.who, group } }])
     })
   }
 
-  /** Records new tags for a name's holder. They end when the name passes on. Errors: those of the disk. */
+  /** Records new tags for a name's holder. Errors: those of the disk. */
   async giveTags(name: string, tags: Readonly<Record<string, string>>): Promise<void> {
     const subject = subjectOf(name)
-    const who = (await this.claims(name)).at(-1)?.who ?? ''
-    await this.#records.write(subject, [{ key: TAGS, value: { who, tags } }], quorum(this.#records, subject))
+    await this.#records.write(subject, [tagsChange(await this.read(name), tags)], quorum(this.#records, subject))
   }
 
-  /** The result of the last `giveTags` for a name's present holder. Errors: overloaded. */
-  async givenTags(name: string, withinMs: number): Promise<Readonly<Record<string, string>> | undefined> {
+  /**
+   * Returns the tags that a seed has given a limited member, if they count instead of those in its certificate. If the certificate knows
+   * more than the records, its rights are recorded. Errors: overloaded.
+   */
+  async meet(name: string, { tags, limits, certifiedAt }: LimitedMember, withinMs: number): Promise<Rights['tags']> {
     const subject = subjectOf(name)
     const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs })
     if (from.length === 0) throw fail('overloaded', { reason: `no seed that knows the tags of ${name} answers` })
-    return givenTagsOf(records)
+    // Certificates state whole seconds.
+    const isIssuedAfter = (time: number): boolean => certifiedAt + 1000 > time
+    const isLater = isIssuedAfter(restoreMarkIn(records)?.at ?? Infinity)
+    const isUnknown = recordedRights(records)?.memberLimits === undefined && isIssuedAfter(lastClaimIn(records)?.at ?? 0)
+    if (isLater || isUnknown) {
+      const changes = [rightsChange(records, { tags, memberLimits: limits }), ...(isLater ? [tagsChange(records, undefined)] : [])]
+      // A full disk must not shut the member out. Its next renewal repeats the write.
+      await this.#records.write(subject, changes, { isEnough: () => true }).catch(() => undefined)
+    }
+    return isLater ? undefined : givenIn(records).tags
+  }
+
+  /** The records of a name. The `silent` replicas are not waited for. */
+  async read(name: string, silent: readonly string[] = []): Promise<Subject> {
+    return (await this.#records.read(subjectOf(name), quorum(this.#records, subjectOf(name), silent))).records
   }
 
   async #give({ own: asked, token, certifiedAt, silent }: NameRequest): Promise<void> {
     const { name, who } = asked
-    const records = await this.#read(name, silent)
+    const records = await this.read(name, silent)
     const { holder, user } = await this.#holderOf(name, records)
     if (user !== undefined) throw kept(name, `the API token ${user.id} has it`, `Or remove that token: polycast token rm ${user.id}`)
     const endedAt = await this.#issuer.endedAt(name)
@@ -135,7 +150,7 @@ export class MachineNames {
     // The time is that of the earlier holder's last possible certificate or later. Certificates state whole seconds.
     const replacing = holder === undefined || isSame ? {} : { isReplacing: true, at: Math.max(asked.at, holder.at + 1, endedAt + 1000) }
     // A machine that asks again repeats its claim, since the seed that it asked first may have stopped half-way.
-    const own = holder?.who === who ? { ...holder, token: asked.token } : { ...asked, ...replacing }
+    const own = holder?.who === who ? { ...holder, token: asked.token, rights: asked.rights } : { ...asked, ...replacing }
     const judged = new Set(claimsOf(records).map((one) => `${one.who} ${one.at}`))
     const isRival = (one: Claim): boolean => one.who !== who && !judged.has(`${one.who} ${one.at}`)
     await makeClaim(this.#records, {
@@ -146,6 +161,9 @@ export class MachineNames {
       silent,
       objection: (claims) => (claims.some(isRival) ? fail('name-taken', { name }) : undefined),
     })
+    // The same machine has come with another token. The later records about its rights would otherwise still count.
+    if (holder?.who === who && holder.token !== own.token)
+      await this.#records.write(subjectOf(name), [rightsChange(records, own.rights ?? {}), tagsChange(records, undefined)])
     if (own.isReplacing === true) await this.#fleet.replace(name, own.at)
   }
 
@@ -172,6 +190,8 @@ export class MachineNames {
       if (await this.#fleet.isAnswering(name)) throw kept(name, 'its holder is running')
       throw fail('name-not-yet-free', { name })
     }
+    // Any member can forge the gossip that another has gone. An agent that has really left stops answering soon.
+    if (await this.#fleet.isAnswering(name)) throw fail('name-not-yet-free', { name, variant: 'answering' })
     // A change from before the claim is about the holder's predecessor.
     const hasRun = member !== undefined && member.changedAt > holder.at
     if (!hasRun && now < holder.at + STARTING_MS)
@@ -197,10 +217,6 @@ export class MachineNames {
     const prunedAt = z.number().safeParse(valueOf(records.get(PRUNED))).data ?? 0
     return prunedAt > at && this.#fleet.member(name) === undefined
   }
-
-  async #read(name: string, silent: readonly string[]): Promise<Subject> {
-    return (await this.#records.read(subjectOf(name), quorum(this.#records, subjectOf(name), silent))).records
-  }
 }
 
 /** The machines that have joined, as far as this seed holds their records. The token is left out once the first certificate has ended. */
@@ -212,14 +228,15 @@ export function* joinedMachines(
   for (const subject of only === undefined ? [...records.subjects('machine')] : [subjectOf(only)]) {
     const held: Subject = records.held(subject) ?? new Map()
     const { name = '', at = 0, token = '' } = claimsOf(held).at(-1) ?? {}
+    const { memberLimits, tags } = { ...recordedRights(held), ...givenIn(held) }
     if (token !== '' && Number(valueOf(held.get(PRUNED)) ?? 0) < at)
-      yield { name, at, token: now - at < CERTIFICATE_LIFETIME_MS ? token : undefined, tags: givenTagsOf(held) }
+      yield {
+        name,
+        at,
+        token: now - at < CERTIFICATE_LIFETIME_MS ? token : undefined,
+        tags: memberLimits === undefined ? givenIn(held).tags : tags,
+      }
   }
-}
-
-function givenTagsOf(records: Subject): Record<string, string> | undefined {
-  const given = givenTags.safeParse(valueOf(records.get(TAGS))).data
-  return given?.who === (claimsOf(records).at(-1)?.who ?? '') ? given.tags : undefined
 }
 
 function groupOf(holder: Claim, records: Subject): string | undefined {

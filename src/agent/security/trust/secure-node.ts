@@ -29,8 +29,10 @@ import { hashOfSecret } from '../../base/certificates/token-log.ts'
 import type { MadeToken } from '../../base/certificates/token-log.ts'
 import { TrustFiles } from '../../base/certificates/trust-files.ts'
 
-/** The lifetime of a cluster's first tokens, and the default for later ones. */
+/** The default lifetime of a token. */
 export const TOKEN_LIFETIME_MS = 86_400_000
+/** The token that a new cluster prints. Nobody has asked for it, and it stays on the screen or in a log, so it ends within an hour. */
+export const FIRST_INVITATION: Invitation = { role: 'node', lifetimeMs: 3_600_000 }
 const GOSSIP_KEY_BYTES = 32
 
 /** A new key of gossip, base64. */
@@ -73,6 +75,7 @@ export interface Invitation {
   readonly group?: string | undefined
   readonly tags?: Readonly<Record<string, string>> | undefined
   readonly memberLimits?: MadeToken['memberLimits']
+  readonly resetsRights?: boolean | undefined
 }
 
 /** Makes a token by which machines join. `keep` is given its terms and the hash of its secret. Errors: not-a-seed, data-dir-unusable. */
@@ -101,6 +104,8 @@ export interface JoinTerms {
   readonly name: string
   /** The machine is to be an outbound member, so a seed token is refused. */
   readonly isOutbound?: boolean | undefined
+  /** The secrets of a machine that joins in another folder, to get a new name and a new key. */
+  readonly former?: TrustMaterial | undefined
 }
 
 /** The result of joining. */
@@ -181,7 +186,7 @@ async function joinAt(dataDirectory: string, terms: JoinTerms, place: SwarmPlace
   const { files, key } = await prepareJoin(dataDirectory, isOfCluster ? material.key : undefined)
   const known = isOfCluster ? { key, certificate: material.certificate } : { key }
   const name = wish ?? hostName
-  const { enrolment, authority } = await requestJoin(place, token, { name, isOutbound, ...known })
+  const { enrolment, authority } = await requestJoin(place, token, { name, isOutbound, former: terms.former, ...known })
   await useReserve(files)
   const [first, ...others] = enrolment.seeds
   // Keep the address at which this machine reached the seed. Behind NAT the seed does not know that address.
@@ -219,11 +224,6 @@ async function isStepBack(files: TrustFiles, certificate: string): Promise<boole
   return (
     (before.verify(newest) && !after.verify(newest)) || (identityOf(before)?.tags !== undefined && identityOf(after)?.tags === undefined)
   )
-}
-
-/** The command that joins another machine. The seeds form one word, so that scripts always find the token at the same position. */
-export function joinLine(places: readonly SwarmPlace[], token: string): string {
-  return `polycast join ${placesText(places)} --token ${token}`
 }
 
 /** The addresses of seeds, with commas between them. */

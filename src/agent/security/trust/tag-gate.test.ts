@@ -5,7 +5,13 @@ import { fail } from '../../base/errors.ts'
 import type { StandingEvent } from '../../base/rights/member-limits.ts'
 import { TagGate, type TagGateParts } from './tag-gate.ts'
 
-const OPENED = { type: 'standing-opened', link: 1, name: 'till', mark: '', limited: { tags: { shop: 'old' }, limits: {} } } as const
+const OPENED = {
+  type: 'standing-opened',
+  link: 1,
+  name: 'till',
+  mark: '',
+  limited: { tags: { shop: 'old' }, limits: {}, certifiedAt: 1 },
+} as const
 const HELLO = { type: 'standing-message', link: 1, bytes: Uint8Array.of(1) } as const
 
 /** Feeds events to a gate, and returns all that it has passed on or closed. */
@@ -20,7 +26,7 @@ async function through(givenTags: TagGateParts['givenTags'], ...events: Standing
 test("a limited member's link gets the tags that a seed has given, and holds up no other link", async () => {
   const other = { ...HELLO, link: 2 }
   const seen = await through(async () => ({ shop: 'new' }), OPENED, HELLO, other)
-  assert.deepEqual(seen, [other, { ...OPENED, limited: { tags: { shop: 'new' }, limits: {} } }, HELLO])
+  assert.deepEqual(seen, [other, { ...OPENED, limited: { tags: { shop: 'new' }, limits: {}, certifiedAt: 1 } }, HELLO])
   assert.deepEqual(await through(async () => undefined, OPENED), [OPENED])
 })
 

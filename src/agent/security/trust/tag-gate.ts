@@ -10,7 +10,7 @@ const MAX_HELD_BYTES = 4 * 1024 * 1024
 
 export interface TagGateParts {
   /** Undefined if the tags in the certificate still hold. */
-  readonly givenTags: (name: string) => Promise<LimitedMember['tags'] | undefined>
+  readonly givenTags: (name: string, member: LimitedMember) => Promise<LimitedMember['tags'] | undefined>
   readonly pass: (event: StandingEvent) => void
   readonly close: (link: number, reason: string) => void
 }
@@ -41,7 +41,7 @@ export class TagGate {
     const held = { events: [] as StandingEvent[], bytes: 0 }
     this.#held.set(opened.link, held)
     try {
-      const tags = (await givenTags(opened.name)) ?? limited.tags
+      const tags = (await givenTags(opened.name, limited)) ?? limited.tags
       if (!this.#held.delete(opened.link)) return
       for (const event of [{ ...opened, limited: { ...limited, tags } }, ...held.events]) pass(event)
     } catch (error) {

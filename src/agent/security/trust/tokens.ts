@@ -1,8 +1,6 @@
 /** Keeps a cluster's tokens as records, so that every seed knows them, and admits machines by them (docs/specs/17-records.md §7). */
 import { hash, X509Certificate } from 'node:crypto'
-import { z } from 'zod'
 import { fail } from '../../base/errors.ts'
-import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change, Records } from '../../cluster/records/records.ts'
 import { issuedAt } from '../../base/certificates/certificates.ts'
@@ -11,13 +9,16 @@ import type { Admission, Application, Issuer } from '../../base/certificates/iss
 import { authorityHash } from '../../base/certificates/join-token.ts'
 import { readKeyHolders } from '../../base/certificates/key-holders.ts'
 import type { ListedToken, MadeToken } from '../../base/certificates/token-log.ts'
-import { ROLES } from '../../base/certificates/material.ts'
 import { readRevocations } from '../../base/certificates/revocations.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
-import { LIMIT_FIELDS, memberLimits } from '../access/limits-schema.ts'
 import { lastUseOf, lastUses } from './token-uses.ts'
 import { claimedNames, claimRecord, claimsOf, makeClaim, quorum, reservation } from './claims.ts'
-import type { Claim } from './claims.ts'
+import type { Claim, Rights } from './claims.ts'
+import { restoreMarkIn, givenIn, lastClaimIn, recordedRights, rightsAfter, rightsOfToken } from './name-rights.ts'
+import type { Past } from './name-rights.ts'
+import { tokenOf, tokenRecord } from './token-records.ts'
+import { commandFor } from '../../base/certificates/token-flags.ts'
+import type { LimitedMember } from '../../base/rights/member-limits.ts'
 import { MachineNames } from './machine-names.ts'
 import type { AccessTokensOf, Fleet } from './machine-names.ts'
 import { TRUST_ADMIT } from './trust-messages.ts'
@@ -40,29 +41,6 @@ interface UsedToken extends StoredToken {
   readonly token: ListedToken
 }
 
-const madeToken: z.ZodType<MadeToken> = z.object({
-  id: z.string(),
-  role: z.enum(ROLES),
-  name: z.exactOptional(z.string()),
-  uses: z.exactOptional(z.number()),
-  group: z.exactOptional(z.string()),
-  tags: z.exactOptional(z.record(z.string(), z.string())),
-  memberLimits: z.exactOptional(memberLimits),
-  authority: z.exactOptional(z.string()),
-  createdAt: z.number(),
-  expiresAt: z.number(),
-  serial: z.exactOptional(z.string()),
-  limits: z.exactOptional(z.object(LIMIT_FIELDS)),
-})
-
-const MADE = 'made'
-/**
- * The record key for a group's token. Seeds of earlier versions do not read this key, so they refuse the token instead of issuing a
- * certificate without the group's tags.
- */
-const MADE_FOR_GROUP = 'made-for-group'
-/** The record key for a token of limited members, for the same reason. */
-const MADE_LIMITED = 'made-limited'
 const REMOVED = 'removed'
 /** A key prefix, followed by the name of a member that has shown the token without using it. */
 const SHOWN = 'shown/'
@@ -99,7 +77,7 @@ export class Tokens {
         const uses = usedBy.map((name, index) =>
           claimRecord(String(index), { name, who: String(index), at: made.createdAt + index, token: made.id }),
         )
-        return keep(subjectOf(made, secretHash), [{ key: MADE, value: made }, ...uses])
+        return keep(subjectOf(made, secretHash), [tokenRecord(made), ...uses])
       })
       const names = [...(await this.#issuer.names())].map(([name, at]) => keep(`machine/${name}`, [reservation(name, at)]))
       await Promise.all([...tokens, ...names])
@@ -119,7 +97,7 @@ export class Tokens {
   /** Stores a token; a join token comes with the hash of its secret. Returns the nodes that have stored it. */
   async add(made: MadeToken, secretHash?: string): Promise<readonly string[]> {
     const [by] = await Promise.all([
-      this.#write(subjectOf(made, secretHash), { key: keyOf(made), value: made }),
+      this.#write(subjectOf(made, secretHash), tokenRecord(made)),
       // Reserve the name of an access token, so that no machine can get it while the token is valid.
       secretHash === undefined && made.name !== undefined
         ? this.#write(`machine/${made.name}`, reservation(made.name, made.createdAt))
@@ -155,10 +133,16 @@ export class Tokens {
     return new Map((await this.#everMade()).map(({ token }) => [token.id, token.tags ?? {}]))
   }
 
-  /** The token with which the last holder of a name has joined. */
-  async joinedWith(name: string): Promise<MadeToken | undefined> {
-    const id = (await this.names.claims(name)).at(-1)?.token
-    return (await this.#everMade()).find(({ token }) => token.id === id)?.token
+  /** The limits and the fixed tags of a name, also if its last holder is gone. */
+  async rightsOf(name: string): Promise<Rights> {
+    await this.#joined
+    return this.#rightsIn(await this.names.read(name))
+  }
+
+  async #rightsIn(records: Subject): Promise<Rights> {
+    const id = lastClaimIn(records)?.token
+    const ofToken = async (): Promise<Rights> => rightsOfToken((await this.#everMade()).find(({ token }) => token.id === id)?.token ?? {})
+    return { ...(recordedRights(records) ?? (id === undefined ? {} : await ofToken())), ...givenIn(records) }
   }
 
   /** The live seeds that would admit a group's machines wrongly, because their version is too old. */
@@ -206,8 +190,8 @@ export class Tokens {
    * Errors: join-token-refused, outbound-impossible, bad-request, those of `MachineNames`.
    */
   async admit(application: Application): Promise<Admission> {
-    const { secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, isLimited, isOutbound } = application
-    if (secretHash === '') return { name: wish, role: 'node', tags: await this.givenTags(wish) }
+    const { secretHash, wish, keyHash, certifiedName, certifiedAt, isMember, limited, isOutbound } = application
+    if (secretHash === '') return { name: wish, role: 'node', tags: limited && (await this.givenTags(wish, limited)) }
     await this.#joined
     const subject = `token/${secretHash}`
     const { records, from } = await this.#records.read(subject, { ...quorum(this.#records, subject), withinMs: SILENT_MS })
@@ -220,12 +204,15 @@ export class Tokens {
         await this.#noteShown(subject, wish)
       }
       // The operator must not believe that the machine has lost its rights. Only a revocation takes the gossip key from it.
-      if (token?.memberLimits !== undefined && isLimited !== true)
-        throw refusal(`it makes limited members, and ${wish} is a full member; run polycast revoke ${wish} at a seed, and make a new token`)
+      const remedy = `run polycast revoke ${wish} at a seed, and make a new token`
+      if (token?.memberLimits !== undefined && limited === undefined)
+        throw refusal(`it makes limited members, and ${wish} is a full member; ${remedy}`, token)
+      if (token?.resetsRights === true && token.name === wish && lastClaimIn(await this.names.read(wish))?.token !== token.id)
+        throw refusal(`it resets the rights of ${wish}, which is still a member; ${remedy}`, token)
       return { name: wish, role: 'node' }
     }
-    if (token === undefined || records.has(REMOVED)) throw refusal('it was removed, or no seed that answers has heard of it')
-    if (this.#now() > token.expiresAt) throw refusal(`it expired at ${new Date(token.expiresAt).toISOString()}`)
+    if (token === undefined || records.has(REMOVED)) throw refusal('it was removed, or no seed that answers has heard of it', token)
+    if (this.#now() > token.expiresAt) throw refusal(`it expired at ${new Date(token.expiresAt).toISOString()}`, token)
     if (isOutbound === true && token.role === 'seed') {
       if (isMember === true) await this.#noteShown(subject, wish)
       throw fail('outbound-impossible', { reason: 'its token would make it a seed' })
@@ -236,30 +223,51 @@ export class Tokens {
     const { replicas } = this.#records
     const silent = replicas.areMost(from, subject) ? [] : replicas.of(subject).flatMap((one) => (from.includes(one.name) ? [] : one.name))
     await this.#checkUnknownToRevoked(token, records, [name, certifiedName], silent)
-    if ((await this.#endedTest())(token)) throw refusal('it was made before the authority was replaced')
+    if ((await this.#endedTest())(token)) throw refusal('it was made before the authority was replaced', token)
     const revokedAt = await this.#issuer.revokedAt(name)
     const who = hash('sha256', `${keyHash} ${name} ${revokedAt}`).slice(0, 32)
     const own = { name, who, at: Math.max(this.#now(), revokedAt + 1), token: token.id, group: token.group }
-    const { uses, role, tags } = token
+    const rights = rightsAfter(token, await this.#pastsOf(name, application, token, silent))
+    const { uses, role } = token
     const objection = (claims: readonly Claim[]): Error | undefined => {
       const others = claimedNames(claims.filter((one) => one.who !== who))
-      return others.length < (uses ?? Infinity) ? undefined : refusal(`it was used up by ${others.join(', ')}`)
+      return others.length < (uses ?? Infinity) ? undefined : refusal(`it was used up by ${others.join(', ')}`, token)
     }
     const giveUseBack = uses === undefined ? undefined : await makeClaim(this.#records, { subject, own, silent, objection })
     try {
-      await this.names.give({ own, token, certifiedAt: certifiedName === name ? certifiedAt : undefined, silent })
+      await this.names.give({ own: { ...own, rights }, token, certifiedAt: certifiedName === name ? certifiedAt : undefined, silent })
     } catch (error) {
       await giveUseBack?.()
       throw error
     }
-    if (token.memberLimits !== undefined) return { name, role, tags: tags ?? {}, memberLimits: token.memberLimits }
-    return tags === undefined ? { name, role } : { name, role, tags }
+    return { name, role, ...rightsOfToken(rights) }
   }
 
-  /** The tags that a seed has given a limited member since it joined. Errors: overloaded. */
-  async givenTags(name: string): Promise<Admission['tags']> {
+  /** The name that an applicant asks for, and the one in its earlier certificate. Errors: join-token-refused. */
+  async #pastsOf(name: string, application: Application, token: MadeToken, silent: readonly string[]): Promise<Past[]> {
+    const { certifiedName, certifiedAt = 0 } = application
+    const pastOf = async (one: string): Promise<Past> => {
+      const records = await this.names.read(one, silent)
+      const holder = lastClaimIn(records)
+      const isOfGroup = token.group !== undefined && token.group === holder?.group
+      const statesRights = token.memberLimits !== undefined || token.resetsRights === true || token.role === 'seed' || isOfGroup
+      if (!statesRights && restoreMarkIn(records)?.hasEnded === true)
+        throw fail('join-token-refused', {
+          reason: `the seeds were restored, and do not know the last rights of ${one}`,
+          variant: 'lost',
+          name,
+        })
+      const isHolder = one === certifiedName && certifiedAt > (await this.#issuer.endedAt(one))
+      const isInvited = one === name && (token.name !== undefined || token.id === holder?.token || isOfGroup)
+      return { rights: await this.#rightsIn(records), isSuccessor: isHolder || isInvited }
+    }
+    return Promise.all([...new Set([name, certifiedName ?? name])].map(pastOf))
+  }
+
+  /** The tags that count instead of those in a limited member's certificate, if a seed has given it others. Errors: overloaded. */
+  async givenTags(name: string, member: LimitedMember): Promise<Admission['tags']> {
     await this.#joined
-    return this.names.givenTags(name, SILENT_MS)
+    return this.names.meet(name, member, SILENT_MS)
   }
 
   /** The member has shown that it knows the token, so the token must end if the member is revoked. */
@@ -279,13 +287,13 @@ export class Tokens {
   ): Promise<void> {
     const since = [...(await this.#issuer.revokedNames())].flatMap(([name, at]) => (at >= token.createdAt ? name : []))
     const own = since.find((name) => names.includes(name))
-    if (own !== undefined) throw refusal(`it was made before ${own} was revoked`)
+    if (own !== undefined) throw refusal(`it was made before ${own} was revoked`, token)
     const knowing = since.find((name) => records.has(`${SHOWN}${name}`))
-    if (knowing !== undefined) throw refusal(`${knowing} knows it, and was revoked`)
+    if (knowing !== undefined) throw refusal(`${knowing} knows it, and was revoked`, token)
     // The uses of a token without a limit are recorded only with the machines' names.
     const machines = await Promise.all((token.uses === undefined ? since : []).map((name) => this.names.claims(name, silent)))
     const used = [claimsOf(records), ...machines].flat().find((one) => one.token === token.id && since.includes(one.name))
-    if (used !== undefined) throw refusal(`${used.name} has joined with it, and was revoked`)
+    if (used !== undefined) throw refusal(`${used.name} has joined with it, and was revoked`, token)
   }
 
   /**
@@ -336,18 +344,11 @@ function subjectOf({ id }: MadeToken, secretHash: string | undefined): string {
   return `token/${secretHash ?? id}`
 }
 
-function keyOf({ group, memberLimits: limits }: MadeToken): string {
-  return limits !== undefined ? MADE_LIMITED : group === undefined ? MADE : MADE_FOR_GROUP
-}
-
-function tokenOf(records: Subject): MadeToken | undefined {
-  return madeToken.safeParse(valueOf(records.get(MADE) ?? records.get(MADE_FOR_GROUP) ?? records.get(MADE_LIMITED))).data
-}
-
 function isKnownTo(name: string, { token, records }: UsedToken): boolean {
   return token.name === name || token.usedBy.includes(name) || records.has(`${SHOWN}${name}`)
 }
 
-function refusal(reason: string): Error {
-  return fail('join-token-refused', { reason })
+/** The advice names the terms of a known token, since a plain one in its place would admit full members. */
+function refusal(reason: string, token?: MadeToken): Error {
+  return fail('join-token-refused', { reason, ...(token && { variant: 'known', command: commandFor(token) }) })
 }

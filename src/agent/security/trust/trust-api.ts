@@ -27,8 +27,9 @@ export const tokenOrder = request('TokenOrder', 'A token that is to be made.', {
         'its machines may take the names of machines of this group that have left or are dead; empty for the group of all tokens with the same tags',
       ),
   ),
-  tags: optional(tags.describe('for a group or limited members: its machines get these tags, and cannot change them')),
+  tags: optional(tags.describe('its machines get these tags, and cannot change them')),
   isLimited: optional(z.boolean().describe('its machines are limited members, which only receive')),
+  resetsRights: optional(z.boolean().describe('with name: the machine keeps none of the limits and fixed tags that its name had')),
   services,
   ...LIMIT_FIELDS,
 })
@@ -38,7 +39,7 @@ export const newToken = answer('NewToken', 'A token, which is shown this once.',
   id: text,
   token: text,
   expiresAt: time,
-  command: optional(text.describe('the command to run on a machine that is to be a member')),
+  command: optional(text.describe('the line for a shell on a machine that is to be a member')),
   missing: optional(names.describe('the other seeds, where none of them could be told: until one is back, only this seed has the token')),
 })
 
@@ -50,6 +51,7 @@ const listedToken: z.ZodType<ListedToken> = answer('Token', 'A token that a seed
   group: optional(text),
   tags: optional(tags.describe('the tags that its machines cannot change')),
   memberLimits: optional(memberLimits.describe('set if its machines are limited members')),
+  resetsRights: optional(z.boolean().describe('its machine keeps none of the limits and fixed tags that its name had')),
   authority: optional(text.describe('SHA-256 of the certificate of the authority that it depends on')),
   createdAt: time,
   expiresAt: time,

@@ -34,7 +34,7 @@ export const TRUST_ADMIT: NodeCall<Application, Admission> = nodeCall(
     keyHash: z.string(),
     certifiedName: z.string().optional(),
     isMember: z.boolean().optional(),
-    isLimited: z.boolean().optional(),
+    limited: z.object({ tags: z.record(z.string(), z.string()), limits: memberLimits, certifiedAt: z.number() }).optional(),
     isOutbound: z.boolean().optional(),
     certifiedAt: z.number().optional(),
   }),

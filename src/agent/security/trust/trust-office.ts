@@ -13,11 +13,12 @@ import { makeAuthority, makeKey, vouch } from '../../base/certificates/certifica
 import { adoptState } from '../../base/certificates/cluster-state.ts'
 import type { ClusterState } from '../../base/certificates/cluster-state.ts'
 import { checkName } from '../../base/certificates/issuer.ts'
+import { joinLine } from '../../base/certificates/join-line.ts'
 import { authorityHash } from '../../base/certificates/join-token.ts'
 import type { Identity, Role } from '../../base/certificates/material.ts'
 import { pemsOf } from '../../base/certificates/read-material.ts'
 import { revocation } from '../../base/certificates/revocations.ts'
-import { invite, joinLine, newGossipKey, TOKEN_LIFETIME_MS } from './secure-node.ts'
+import { invite, newGossipKey, placesText, TOKEN_LIFETIME_MS } from './secure-node.ts'
 import type { ListedToken, MadeToken } from '../../base/certificates/token-log.ts'
 import type { Tokens } from './tokens.ts'
 import { readGiven } from '../../base/certificates/seed-places.ts'
@@ -58,18 +59,21 @@ export class TrustOffice {
   }
 
   async #makeToken(order: TokenOrder, keep: Keep): Promise<NewToken> {
-    const { role = 'node', name, uses, lifetimeMs } = order
+    const { role = 'node', name, uses, lifetimeMs, resetsRights = false } = order
     if (name !== undefined) checkName(name)
+    if (resetsRights && (name === undefined || (role !== 'node' && role !== 'seed')))
+      throw fail('bad-request', { reason: '--reset-rights is for the token of one machine: add --name' })
     const limited = this.#limitedBy(order)
     const group = await this.#groupOf(order)
     if (role === 'node' || role === 'seed') {
-      const made = await invite(this.#renewer.issuer, { role, name, uses, lifetimeMs, ...group, ...limited }, keep)
+      const terms = { role, name, uses, lifetimeMs, ...group, ...limited, ...(resetsRights && { resetsRights }) }
+      const made = await invite(this.#renewer.issuer, terms, keep)
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
       const places = seeds.map(({ address: host, swarmPort: port }) => ({ host, port }))
       // The address from --address is listed too, since it may be a DNS name or the public address of a NAT.
       const given = (await readGiven(this.#renewer.issuer.files, 'address')).filter(({ host }) => places.every((one) => one.host !== host))
-      return { ...made, command: joinLine([...places, ...given], made.token) }
+      return { ...made, command: joinLine(placesText([...places, ...given]), made.token) }
     }
     if (uses !== undefined) throw fail('bad-request', { reason: 'only a join token can be limited to a number of uses' })
     return this.#createAccessToken(
@@ -94,17 +98,11 @@ export class TrustOffice {
   }
 
   /** The tags and the group of a join token. Errors: bad-request, seeds-outdated. */
-  async #groupOf({
-    role = 'node',
-    name,
-    group,
-    tags = {},
-    isLimited: isForLimited,
-  }: TokenOrder): Promise<Pick<MadeToken, 'group' | 'tags'>> {
+  async #groupOf({ role = 'node', name, group, tags = {} }: TokenOrder): Promise<Pick<MadeToken, 'group' | 'tags'>> {
     const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`)
     if (group === undefined && pairs.length === 0) return {}
     const refuse = (reason: string): Error => fail('bad-request', { reason })
-    if (group === undefined && isForLimited !== true) throw refuse('only the token of a group can set tags: add --group, or --limited')
+    if (group === undefined && role !== 'node') throw refuse('only a token with the role node can set tags')
     if (group !== undefined && ((role !== 'node' && (role !== 'seed' || pairs.length > 0)) || name !== undefined))
       throw refuse('the token of a group has the role node or seed, and no name; one for seeds sets no tags')
     checkGivenTags(tags)
@@ -127,12 +125,12 @@ export class TrustOffice {
   async changeTags(name: string, change: TagsChange): Promise<Member['tags']> {
     await this.#renewer.issuer.authority()
     const member = this.#gossip.members().find((one) => one.name === name)
-    // A machine that gossip has forgotten is known by its token.
-    const token = member === undefined && (await this.#tokens.names.isHeld(name)) ? await this.#tokens.joinedWith(name) : undefined
-    if (member === undefined && token === undefined) throw fail('member-not-found', { name: name.slice(0, 200) })
-    if (member === undefined ? token?.memberLimits === undefined : !isLimited(member))
+    // A machine that gossip has forgotten is known by the records of its name.
+    if (member === undefined && !(await this.#tokens.names.isHeld(name))) throw fail('member-not-found', { name: name.slice(0, 200) })
+    const rights = await this.#tokens.rightsOf(name)
+    if (member === undefined ? rights.memberLimits === undefined : !isLimited(member))
       throw fail('bad-request', { reason: `${name} is no limited member, and sets its own tags: run polycast tags there` })
-    const tags = changedTags((await this.#tokens.givenTags(name)) ?? member?.tags ?? token?.tags ?? {}, change)
+    const tags = changedTags(rights.tags ?? member?.tags ?? {}, change)
     checkGivenTags(tags)
     await this.#tokens.names.giveTags(name, tags)
     if (member !== undefined) await this.#gossip.retag(name, tags)

@@ -2,6 +2,7 @@
  * The operator's side of `polycast up --ssh`. It repairs the members, seeds first, since only a running seed admits machines. Then the
  * newcomers join. Last comes the upgrade, in the order of docs/operating/cluster.md#upgrade.
  */
+import { seedsIn } from '../../../agent/base/certificates/join-line.ts'
 import { readJoinToken } from '../../../agent/base/certificates/join-token.ts'
 import { fail, isPolycastError, serialiseError, type ErrorBody } from '../../../agent/base/errors.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
@@ -120,7 +121,7 @@ export class FleetSetup {
     if (admitter === undefined)
       throw notSetUp('no listed host is a running seed of the cluster', 'List a seed, restore a lost one, or give --join and --token')
     const made = await admitter.token({ role: 'node', uses: 1, lifetimeMs: TOKEN_LIFETIME_MS, ...(isReturning && { name }) })
-    await this.#up(host, { name, token: made.token, join: join ?? made.command?.split(' ')[2] })
+    await this.#up(host, { name, token: made.token, join: join ?? seedsIn(made.command ?? '') })
   }
 
   async #upgrade(members: readonly FleetHost[]): Promise<void> {

@@ -2,6 +2,7 @@
  * The standing links of this node: its one link to a seed if it is an outbound member, or as a seed those of its members
  * (docs/specs/22-outbound.md §2). They carry calls and gossip's messages, and never chunks. So no delivery delays a call.
  */
+import { issuedAt } from '../../../base/certificates/certificates.ts'
 import { copyBytes } from '../../../../core/lib/bytes.ts'
 import { HEARTBEAT_MS, type StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
 import type { StandingEvent } from '../../../base/rights/member-limits.ts'
@@ -82,7 +83,7 @@ export class StandingLinks {
   add({ socket, peer }: Sealed, side: keyof typeof HEARTBEAT_MS, marks: Marks): Promise<void> {
     const { self, calls, tellGossip, now } = this.#host
     const { name, tags = {}, memberLimits } = peer.identity
-    const limited = memberLimits && { limited: { tags, limits: memberLimits } }
+    const limited = memberLimits && { limited: { tags, limits: memberLimits, certifiedAt: issuedAt(peer.certificate) } }
     const id = this.#nextId++
     return new Promise((resolve, reject) => {
       const link = new Link(socket, {

@@ -1,0 +1,41 @@
+/** The record that holds a token's terms (docs/specs/17-records.md §7). */
+import { z } from 'zod'
+import { ROLES } from '../../base/certificates/material.ts'
+import type { MadeToken } from '../../base/certificates/token-log.ts'
+import { valueOf } from '../../cluster/records/record.ts'
+import type { Subject } from '../../cluster/records/record.ts'
+import type { Change } from '../../cluster/records/records.ts'
+import { LIMIT_FIELDS, memberLimits } from '../access/limits-schema.ts'
+
+const madeToken: z.ZodType<MadeToken> = z.object({
+  id: z.string(),
+  role: z.enum(ROLES),
+  name: z.exactOptional(z.string()),
+  uses: z.exactOptional(z.number()),
+  group: z.exactOptional(z.string()),
+  tags: z.exactOptional(z.record(z.string(), z.string())),
+  memberLimits: z.exactOptional(memberLimits),
+  resetsRights: z.exactOptional(z.boolean()),
+  authority: z.exactOptional(z.string()),
+  createdAt: z.number(),
+  expiresAt: z.number(),
+  serial: z.exactOptional(z.string()),
+  limits: z.exactOptional(z.object(LIMIT_FIELDS)),
+})
+
+const MADE = 'made'
+/**
+ * The record key for a group's token. Seeds of earlier versions do not read this key, so they refuse the token instead of issuing a
+ * certificate without the group's tags.
+ */
+const MADE_FOR_GROUP = 'made-for-group'
+/** The record key for a token of limited members, for the same reason. */
+const MADE_LIMITED = 'made-limited'
+
+export function tokenRecord(made: MadeToken): Change {
+  return { key: made.memberLimits !== undefined ? MADE_LIMITED : made.group === undefined ? MADE : MADE_FOR_GROUP, value: made }
+}
+
+export function tokenOf(records: Subject): MadeToken | undefined {
+  return madeToken.safeParse(valueOf(records.get(MADE) ?? records.get(MADE_FOR_GROUP) ?? records.get(MADE_LIMITED))).data
+}
