@@ -31,7 +31,11 @@ export interface FileRecord {
 export interface EngineRecord {
   readonly name: string
   readonly mirror: string
+  /** The operator has named `mirror`. */
+  readonly isMirrorNamed?: true
   readonly registries: readonly string[]
+  /** The ids of the users who run it without root. The mirror serves them as it serves root. */
+  readonly users?: readonly number[]
   /** Its configuration file, if the user named one. */
   readonly config?: string
   /** The reason for each registry that did not get the mirror. */

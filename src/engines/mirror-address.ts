@@ -1,12 +1,14 @@
 /**
  * Chooses the address that setup gives to engines (docs/specs/12-images.md §7). The program at that address decides which image a tag
- * stands for, and gets pull secrets. So setup prefers a port that only privileged programs can take, and refuses one that another program
+ * stands for, and gets pull secrets. So setup takes a port that only privileged programs can take, and refuses one that another program
  * holds.
  */
 import { readFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../core/lib/mirror/mirror-ports.ts'
+import type { EngineRecord } from './change-record.ts'
 import { parseMirror, type Mirror } from './image-names.ts'
+import type { Machine } from './machine.ts'
 import { EngineFailure } from './setup-failure.ts'
 
 export const PRIVILEGED_MIRROR: string = `127.0.0.1:${PRIVILEGED_MIRROR_PORT}`
@@ -19,10 +21,14 @@ const ANSWER_MS = 5000
 const MAX_ANSWER_CHARACTERS = 4096
 const FIRST_UNPRIVILEGED_PORT = '/proc/sys/net/ipv4/ip_unprivileged_port_start'
 
-/** `given` is `--mirror`, and `earlier` is the address of the last setup. Errors: mirror-port-taken. */
+/**
+ * `given` is `--mirror`, and `earlier` is the last setup. A port that any user can take must have been named by the operator, now or then.
+ * `firstOpenPort` is the lowest such port. Errors: mirror-port-taken, mirror-port-open.
+ */
 export async function chooseMirror(
   given: string | undefined,
-  earlier: string | undefined,
+  earlier: Pick<EngineRecord, 'mirror' | 'isMirrorNamed'> | undefined,
+  firstOpenPort: number,
   look: typeof holderOf = holderOf,
 ): Promise<string> {
   const unlessTaken = async (address: string): Promise<Holder> => {
@@ -30,13 +36,27 @@ export async function chooseMirror(
     if (holder === 'other') throw new EngineFailure({ code: 'mirror-port-taken', params: { address } })
     return holder
   }
-  const isMovable = given === undefined && (earlier === undefined || earlier === UNPRIVILEGED_MIRROR)
-  if (isMovable && (await look(parseMirror(PRIVILEGED_MIRROR))) === 'agent') return PRIVILEGED_MIRROR
-  const address = given ?? earlier ?? PRIVILEGED_MIRROR
-  await unlessTaken(address)
-  // An agent without the privilege has only the other port. Setup takes that one, and warns (`exposureOf`).
-  if (given === undefined && earlier === undefined && (await unlessTaken(UNPRIVILEGED_MIRROR)) === 'agent') return UNPRIVILEGED_MIRROR
-  return address
+  const isMovable = given === undefined && (earlier === undefined || earlier.mirror === UNPRIVILEGED_MIRROR)
+  const isMoved = isMovable && (await look(parseMirror(PRIVILEGED_MIRROR))) === 'agent'
+  let address = isMoved ? PRIVILEGED_MIRROR : (given ?? earlier?.mirror ?? PRIVILEGED_MIRROR)
+  if (!isMoved) await unlessTaken(address)
+  // An agent without the privilege has only the other port.
+  if (isMovable && !isMoved && (await unlessTaken(UNPRIVILEGED_MIRROR)) === 'agent') address = UNPRIVILEGED_MIRROR
+  // Setup itself has never chosen any other address than these two.
+  const isNamed = given !== undefined || earlier?.isMirrorNamed === true || ![PRIVILEGED_MIRROR, UNPRIVILEGED_MIRROR].includes(address)
+  if (isNamed || portOf(parseMirror(address)) < firstOpenPort) return address
+  const hint =
+    firstOpenPort <= PRIVILEGED_MIRROR_PORT
+      ? `Raise net.ipv4.ip_unprivileged_port_start from ${firstOpenPort} to above ${PRIVILEGED_MIRROR_PORT}, and repeat the setup.`
+      : `Run the agent as the service or as root, which gives it port ${PRIVILEGED_MIRROR_PORT}, and repeat the setup.`
+  throw new EngineFailure({ code: 'mirror-port-open', params: { address, hint } })
+}
+
+/** The lowest port at which any user of a machine may listen. The kernel of a machine that is only mounted here cannot be asked. */
+export async function firstOpenPortOf({ root }: Machine): Promise<number> {
+  const setting = root === '/' ? await readFile(FIRST_UNPRIVILEGED_PORT, 'utf8').catch(() => undefined) : undefined
+  // Systems without this setting reserve the ports below 1024.
+  return Number(setting ?? 1024)
 }
 
 /** Asks the program at an address what it is. This finds mistakes; a program that lies is found by `polycast image check`. */
@@ -59,26 +79,8 @@ export function holderOf(mirror: Mirror): Promise<Holder> {
   })
 }
 
-/** The most urgent warning about the address that engines are sent to, if there is one. */
-export async function warningAbout(address: string, look: typeof holderOf = holderOf): Promise<string | undefined> {
-  return (await mismatchOf(address, look)) ?? (await exposureOf(address))
-}
-
-/** A warning if every user of this machine may listen at the address; otherwise undefined. */
-async function exposureOf(address: string): Promise<string | undefined> {
-  const mirror = parseMirror(address)
-  // Systems without this setting reserve the ports below 1024.
-  const first = Number(await readFile(FIRST_UNPRIVILEGED_PORT, 'utf8').catch(() => '1024'))
-  if (!mirror.isLocal || portOf(mirror) < first) return undefined
-  const remedy =
-    first <= PRIVILEGED_MIRROR_PORT
-      ? `The cause is net.ipv4.ip_unprivileged_port_start = ${first}.`
-      : `To prevent that, run the agent as the service or as root, which gives it port ${PRIVILEGED_MIRROR_PORT}, and repeat the setup.`
-  return `While the agent is stopped, any user can listen at ${mirror.address} and choose this machine's images. ${remedy}`
-}
-
 /** A warning if engines are sent to the privileged port, while the agent has only the other one; otherwise undefined. */
-async function mismatchOf(address: string, look: typeof holderOf): Promise<string | undefined> {
+export async function warningAbout(address: string, look: typeof holderOf = holderOf): Promise<string | undefined> {
   if (address !== PRIVILEGED_MIRROR || (await look(parseMirror(address))) !== 'nobody') return undefined
   if ((await look(parseMirror(UNPRIVILEGED_MIRROR))) !== 'agent') return undefined
   return (

@@ -17,6 +17,7 @@ export type Refusal =
   | { readonly code: 'engine-lacks-image'; readonly params: { readonly name: string; readonly reason: string } }
   | { readonly code: 'engine-config-unreadable'; readonly params: { readonly path: string; readonly reason: string } }
   | { readonly code: 'mirror-port-taken'; readonly params: { readonly address: string } }
+  | { readonly code: 'mirror-port-open'; readonly params: { readonly address: string; readonly hint: string } }
   | { readonly code: 'engine-setup-busy'; readonly params: { readonly path: string } }
   | { readonly code: 'engine-record-unreadable'; readonly params: { readonly path: string; readonly reason: string } }
 

@@ -22,10 +22,12 @@ export interface SetupOrder {
   readonly config: string | undefined
   /** Undefined means the address of the last setup, or the default. */
   readonly mirror: string | undefined
-  /** Has the last word on an engine's mirror, and may refuse. It gets `mirror` and the address of the last setup. */
-  readonly chooseMirror?: (given: string | undefined, earlier: string | undefined) => Promise<string>
+  /** Has the last word on an engine's mirror, and may refuse. It gets `mirror` and the last setup. */
+  readonly chooseMirror?: (given: string | undefined, earlier: EngineRecord | undefined) => Promise<string>
   /** These are added to the registries of the last setup. Empty means all. */
   readonly registries: readonly string[]
+  /** The ids of users. They are added to those of the last setup. */
+  readonly users?: readonly number[]
   readonly isDryRun: boolean
   readonly isUndo: boolean
 }
@@ -130,7 +132,7 @@ async function planAll(draft: Draft, intents: readonly Intent[]): Promise<Map<En
     if (wish === undefined) continue
     draft.workFor(engine.name)
     const mirror = parseMirror(wish.mirror)
-    const handover = new Handover(draft, engine.name, mirror, await engine.proxy())
+    const handover = new Handover(draft, engine.name, mirror, await engine.proxy(), wish.users)
     const notes = await engine.plan(draft, { mirror, registries: wish.registries, handover })
     const record = { ...wish, leftOut: Object.fromEntries(handover.leftOut) }
     plans.set(engine, { record, notes: [...handover.notes(), ...notes], byDigestOnly: handover.byDigestOnly })
@@ -153,10 +155,15 @@ async function intentsOf(machine: Machine, before: SetupRecord, order: SetupOrde
     const config = (isMeant ? order.config : undefined) ?? known?.config
     const engine = await FINDERS[name](machine, config)
     if (engine === undefined) continue // the entries of a removed engine stay until --undo
-    const chosen = isMeant && !order.isUndo ? await order.chooseMirror?.(mirror, known?.mirror) : undefined
-    const wish = {
+    const chosen = isMeant && !order.isUndo ? await order.chooseMirror?.(mirror, known) : undefined
+    const address = chosen ?? mirror ?? known?.mirror ?? DEFAULT_MIRROR
+    const isMirrorNamed = mirror !== undefined || (known?.isMirrorNamed === true && known.mirror === address)
+    const users = [...new Set([...(known?.users ?? []), ...(order.users ?? [])])].toSorted((a, b) => a - b)
+    const wish: EngineRecord = {
       name,
-      mirror: chosen ?? mirror ?? known?.mirror ?? DEFAULT_MIRROR,
+      mirror: address,
+      ...(isMirrorNamed && { isMirrorNamed }),
+      ...(users.length > 0 && { users }),
       registries: [...new Set([...(known?.registries ?? []), ...registries])].toSorted(),
       ...(config === undefined ? {} : { config }),
     }

@@ -1478,6 +1478,11 @@ export const ERRORS = {
       'ss -ltnp names the program. Stop it and restart the agent, or give the agent and setup the same free address with --mirror, such as 127.0.0.1:501. No file of any engine was changed.',
     status: 409,
   },
+  'mirror-port-open': {
+    message: "While the agent is stopped, any user can listen at {address} and choose this machine's images.",
+    advice: '{hint} If you trust every user of this machine, name the address: --mirror {address}. No file of any engine was changed.',
+    status: 409,
+  },
   'engine-config-unreadable': {
     message: 'The configuration {path} cannot be used: {reason}.',
     advice: 'Fix the cause, or run the command as root if it may not read the file. No file of any engine was changed.',

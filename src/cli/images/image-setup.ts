@@ -10,6 +10,7 @@ interface SetupOptions {
   readonly root: string
   readonly mirror?: string
   readonly registry?: string[]
+  readonly user?: string[]
   readonly dryRun?: boolean
   readonly undo?: boolean
   readonly json?: boolean
@@ -18,14 +19,18 @@ interface SetupOptions {
 /** Runs the command and returns its exit code. */
 export async function imageSetup(options: SetupOptions): Promise<number> {
   const { absolutePath } = await import('../arguments/exact-paths.ts')
-  const { chooseMirror, warningAbout } = await import('../../engines/mirror-address.ts')
+  const { chooseMirror, firstOpenPortOf, warningAbout } = await import('../../engines/mirror-address.ts')
   const report = await wordedForEngines(async () => {
     const [{ setUp }, { Machine }] = await Promise.all([import('../../engines/setup.ts'), import('../../engines/machine.ts')])
-    return setUp(Machine.here(await absolutePath(options.root, '--root')), {
+    const { usersToServe } = await import('../../engines/served-users.ts')
+    const machine = Machine.here(await absolutePath(options.root, '--root'))
+    const firstOpenPort = await firstOpenPortOf(machine)
+    return setUp(machine, {
       runtime: options.runtime ?? 'auto',
       config: options.config === undefined ? undefined : await absolutePath(options.config, '--config'),
       mirror: options.mirror,
-      chooseMirror,
+      chooseMirror: (given, earlier) => chooseMirror(given, earlier, firstOpenPort),
+      users: await usersToServe(machine, options.user ?? [], process.env['SUDO_UID']),
       registries: options.registry ?? [],
       isDryRun: options.dryRun === true,
       isUndo: options.undo === true,

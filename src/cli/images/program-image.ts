@@ -39,6 +39,7 @@ function addSetup(image: Command): void {
       'only for images of this registry, such as ghcr.io; may be repeated, and adds to the earlier ones',
       collect,
     )
+    .option('--user <name>', 'also serve sent and private images to this user, for rootless podman or docker; may be repeated', collect)
     .option('--dry-run', 'show what would change, and change nothing')
     .option('--undo', "remove all changes that setup has made to the engines' files")
     .option('--json', 'print JSON')

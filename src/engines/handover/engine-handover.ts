@@ -8,6 +8,7 @@
 import { basename } from 'node:path'
 import {
   ENGINE_SETTINGS_DIRECTORY,
+  usersFileOf,
   type ProxyVariables,
   type RegistrySettings,
   type SettingsEngine,
@@ -40,12 +41,14 @@ export class Handover {
   readonly obstacle: string | undefined
   readonly #draft: Draft
   readonly #proxy: ProxyVariables | undefined
+  readonly #users: readonly number[]
   readonly #entries = new Map<string, Entry>()
   readonly #files = new Set<string>()
   /** The certificates, by the paths of their copies. */
   readonly #copies = new Map<string, Buffer>()
 
-  constructor(draft: Draft, engine: SettingsEngine, mirror: Mirror, proxy: ProxyVariables | undefined) {
+  constructor(draft: Draft, engine: SettingsEngine, mirror: Mirror, proxy: ProxyVariables | undefined, users: readonly number[] = []) {
+    this.#users = users
     this.#draft = draft
     this.engine = engine
     this.#proxy = proxy
@@ -105,6 +108,8 @@ export class Handover {
       await draft.handOver(`${ENGINE_SETTINGS_DIRECTORY}/${path}`, bytes, bytes.includes('PRIVATE KEY'))
     const isSecret = text.includes('"headers"') || JSON.stringify(this.#proxy ?? {}).includes('@')
     await draft.handOver(`${ENGINE_SETTINGS_DIRECTORY}/${this.engine}.json`, Buffer.from(text), isSecret)
+    const users = this.#users.map((uid) => `${uid}\n`).join('')
+    if (users !== '') await draft.handOver(`${ENGINE_SETTINGS_DIRECTORY}/${usersFileOf(this.engine)}`, Buffer.from(users), false)
   }
 
   /** Returns the reason if the upstreams cannot be taken. */
