@@ -29,10 +29,11 @@ export class Upstreams {
     return new Upstreams(await UnrulyServer.start('http', address), registry, await MockHub.start(address))
   }
 
-  /** The flags with which an agent's mirror and cache use them. */
+  /** The flags with which an agent's mirror and cache use them, and a seed reads them for members. */
   get flags(): string[] {
     const mirror = ['--mirror-registry', this.#registry.host, '--mirror-insecure', this.#registry.host]
-    return [...mirror, '--cache', `web=${this.#web.url('/').origin}`, '--cache', `hf=${this.#hub.endpoint}`]
+    const cache = ['--cache', `web=${this.#web.url('/').origin}`, '--cache', `hf=${this.#hub.endpoint}`]
+    return [...mirror, ...cache, '--member-sources', this.#web.url('/').hostname]
   }
 
   /** Serves a file, in the place of a former one, and gives its URL. */

@@ -117,3 +117,11 @@ test('an address that the filter refuses is not requested through a proxy either
   await rejectsWith(readAll(createHttpSource(server.url(PATH), options)), 'source-refused')
   assert.equal(proxy.asked.length, 0)
 })
+
+test("a member's URL is not requested through a proxy if its name has an internal address", async (t) => {
+  const proxy = await proxyFor(t)
+  const via = { url: `http://127.0.0.1:${proxy.port}`, from: 'http_proxy' }
+  const options = { proxies: { http: via, https: via, exceptions: '<-loopback>' }, retries: 0, memberSources: '' }
+  await rejectsWith(readAll(createHttpSource(new URL(`http://localhost:${proxy.port}/x`), options)), 'source-refused')
+  assert.equal(proxy.asked.length, 0)
+})
