@@ -26,6 +26,7 @@ import { inherit } from '../destinations/order-inheritance.ts'
 import { orderedDest } from '../destinations/release-dest.ts'
 import { prepareUndo } from '../destinations/undo.ts'
 import { untilFileClosed } from '../../../transfer/sources/open-sources.ts'
+import { sentMode } from '../../../transfer/sources/sent-mode.ts'
 import { sentTimeMs } from '../../../transfer/sources/sent-time.ts'
 import { untilSourceAnswers } from '../receiving/disk-waits.ts'
 import type { UndoOrder, SendOrder } from '../order-requests.ts'
@@ -363,7 +364,8 @@ export class Orders {
     }
     const found = await pooled.stat(nativePath(source.path)).catch(() => undefined)
     if (found === undefined) return {}
-    const attributes = { mode: found.mode & 0o777, modifiedAtMs: sentTimeMs(found.mtimeMs, hasTimes) }
+    const mode = sentMode(source.path, found.isDirectory() ? 'directory' : 'file', found.mode)
+    const attributes = { mode, modifiedAtMs: sentTimeMs(found.mtimeMs, hasTimes) }
     return { isTree: found.isDirectory(), attributes, ...(found.isFile() ? { expectedBytes: found.size } : {}) }
   }
 
