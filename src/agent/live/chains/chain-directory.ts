@@ -6,6 +6,7 @@ import { covers } from '../../../core/live/topic-names.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { OutdatedMembers } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
+import { chainId } from '../../base/rights/member-limits.ts'
 import { rendezvousOrder, weightOf } from '../../base/rendezvous.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { ChainGossip, ChainState } from '../../cluster/gossip/chain-gossip.ts'
@@ -96,6 +97,7 @@ export class Directory {
    */
   heard(publisher: string, head: Head): Listed | undefined {
     const key = `${publisher}\n${keyOf(head)}`
+    if (!isOwnEpoch(publisher, head)) return undefined
     if (!this.#listed.has(key) && !this.isRemoved(head.epoch)) this.#list(publisher, keyOf(head), head)
     return this.#listed.get(key)
   }
@@ -215,7 +217,7 @@ export class Directory {
     if (node === this.#calls.selfName) return
     if (key.startsWith(CLEARS_PREFIX)) return put(this.#clears, key.slice(CLEARS_PREFIX.length), node, parse(clearsSchema, value))
     const head = parse(headSchema, value)
-    if (head !== undefined && keyOf(head) !== key) return
+    if (head !== undefined && (keyOf(head) !== key || !isOwnEpoch(node, head))) return
     const full = `${node}\n${key}`
     if (head === undefined) this.#stated.delete(full)
     else this.#stated.set(full, head.epoch)
@@ -263,6 +265,11 @@ export class Directory {
 /** The key of a chain among those of its publisher. */
 export function keyOf({ kind, name }: Named): string {
   return `${kind}/${name}`
+}
+
+/** Readers find a chain by its epoch alone. So with the epoch of another's chain, a member would publish in that one's name. */
+function isOwnEpoch(publisher: string, head: Head): boolean {
+  return head.epoch.startsWith(chainId(publisher, keyOf(head)))
 }
 
 /** Sets or removes one node's entry for an epoch. */

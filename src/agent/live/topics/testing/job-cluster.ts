@@ -1,9 +1,8 @@
 /** A publisher and the node of a worker on `jobs/*`. Directory, endings and names are real; logs, disks and the network are not. */
 import assert from 'node:assert/strict'
-import { hash } from 'node:crypto'
 import { EMPTY_TIP } from '../../../../core/live/batch.ts'
-import { CHAIN_DIGITS } from '../../../../core/live/position.ts'
 import { covers } from '../../../../core/live/topic-names.ts'
+import { chainId } from '../../../base/rights/member-limits.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import { turns } from '../../../base/testing/test-time.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
@@ -57,7 +56,7 @@ export class JobCluster {
   /** Returns the epoch. */
   publish(name: string, count: number): string {
     this.#clock.advance(10)
-    const epoch = this.#heads.get(name)?.epoch ?? hash('sha256', name).slice(0, CHAIN_DIGITS) + String(this.published.size).padStart(8, '0')
+    const epoch = this.#heads.get(name)?.epoch ?? chainId('publisher', `topic/${name}`) + String(this.published.size).padStart(8, '0')
     const total = (this.published.get(epoch) ?? 0) + count
     const tip = { ...EMPTY_TIP, seq: total + 1, time: this.#clock.now() }
     const head: Head = { kind: 'topic', name, epoch, bornAt: 0, keepMs: 1e9, tip, parts: [], isLive: false }
