@@ -63,6 +63,7 @@ export const CALL_RIGHTS = {
   'release.in-use': 'answers',
   'orders.policy': 'answers',
   'node.api': 'answers',
+  'inventory.tags': 'answers',
   'content.limit': 'answers',
   'content.yielding': 'answers',
   'content.part': 'answers',

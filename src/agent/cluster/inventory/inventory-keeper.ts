@@ -7,10 +7,11 @@ import { forEachOf } from '../../../outputs/parallel.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { onAbort } from '../../base/waiting.ts'
 import { isLive } from '../calls/member-calls.ts'
-import type { Member } from '../membership/member.ts'
+import { isLimited, type Member } from '../membership/member.ts'
 import { isExpected } from '../membership/selector.ts'
 import type { Node } from '../node/node.ts'
 import { entryOf, nameOf, subjectOf, type Sighting } from './inventory-records.ts'
+import { disputedTags } from './tag-claims.ts'
 
 export interface KeeperParts extends Pick<Node, 'calls' | 'records' | 'clock' | 'log' | 'closing'> {
   /** The machines that hold a certificate, or only the one with that name. */
@@ -60,7 +61,17 @@ export class InventoryKeeper {
   /** A machine that joins is expected from that moment, so it is written at once. If that fails, the next round writes it. */
   #machineChanged(name: string): void {
     this.#soon(this.#parts.calls.selfName)
-    if (this.#written !== undefined) this.#writeUnlisted(this.#written, name).catch(() => undefined)
+    if (this.#written === undefined) return
+    this.#writeUnlisted(this.#written, name).catch(() => undefined)
+    const [before, tags] = [this.#written.get(name), this.#givenTags(this.#parts.calls.member(name))]
+    if (before !== undefined && tags !== undefined && !isDeepStrictEqual(tags, before.tags))
+      this.#put(this.#written, name, { ...before, tags }).catch(() => undefined)
+  }
+
+  /** The tags that a seed has given a limited member since it joined. They need no confirmation. */
+  #givenTags(member: Member | undefined): Sighting['tags'] | undefined {
+    const [machine] = isLimited(member) ? this.#parts.joinedMachines(member!.name) : []
+    return machine?.tags
   }
 
   #soon(name: string): void {
@@ -107,7 +118,10 @@ export class InventoryKeeper {
       const member = calls.member(name)
       // A Serf agent takes no deliveries.
       if (member === undefined || member.swarmPort === 0) return
-      const seen = this.#sightingOf(member, written.get(name))
+      const disputed = await disputedTags(calls, member, written.get(name))
+      const seen = { ...this.#sightingOf(member, written.get(name)), ...(disputed && { tags: this.#givenTags(member) ?? disputed }) }
+      // The member may only have been slow to answer.
+      if (disputed !== undefined && isLive(member)) this.#soon(name)
       // A retirement is recorded with some time to spare. Once the machine is gone that is taken off, so that a quick return counts.
       const isRetired = !isExpected(member) && seen.at < (entryOf((await records.read(subjectOf(name))).records).retiredAt ?? -Infinity)
       if (isRetired || !isDeepStrictEqual(seen, written.get(name))) await this.#put(written, name, seen, isRetired)

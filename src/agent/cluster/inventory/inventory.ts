@@ -16,6 +16,7 @@ import { isLimited, type Member } from '../membership/member.ts'
 import type { Node } from '../node/node.ts'
 import { COPIES } from '../records/replicas.ts'
 import { entryOf, nameOf, subjectOf, type InventoryEntry } from './inventory-records.ts'
+import { serveTags, withDisputedTags } from './tag-claims.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'records' | 'clock' | 'isSecured' | 'isTemporary'> {
   /** The time since a name was last revoked, ms. */
@@ -53,7 +54,9 @@ export class Inventory {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    if (parts.isSecured) parts.calls.handle(INVENTORY_RETIRE, (_params, { name }) => this.retire(name).then(() => ({})))
+    if (!parts.isSecured) return
+    serveTags(parts.calls)
+    parts.calls.handle(INVENTORY_RETIRE, (_params, { name }) => this.retire(name).then(() => ({})))
   }
 
   /** The machines, sorted by name. In a cluster that is not secured these are only the listed members. Errors: member-unreachable. */
@@ -65,15 +68,22 @@ export class Inventory {
     return names.flatMap((name) => this.#machineOf(name, listed.get(name), entries.get(name)) ?? [])
   }
 
-  /** The machines that are expected although gossip has forgotten them, or says otherwise; as dead members. Errors: member-unreachable. */
+  /**
+   * The machines that are expected although gossip has forgotten them, or calls them retired, as dead members. A machine whose tags in
+   * gossip are disputed is among them with its recorded tags. Errors: member-unreachable.
+   */
   async unlisted(): Promise<Member[]> {
     const { calls } = this.#parts
     const entries = await this.#entries()
     // `calls.member` would also find a machine that gossip has forgotten lately.
     const listed = new Map([calls.self, ...calls.others()].map((member) => [member.name, member]))
     const names = new Set([...entries.keys(), ...listed.keys()])
-    for (const member of listed.values()) if (isExpected(member) && member.swarmPort > 0) names.delete(member.name)
-    return [...names].flatMap((name) => this.#machineOf(name, listed.get(name), entries.get(name)) ?? []).map(asDeadMember)
+    const expected = [...listed.values()].filter((member) => isExpected(member) && member.swarmPort > 0)
+    for (const { name } of expected) names.delete(name)
+    const dropped = [...names].flatMap((name) => this.#machineOf(name, listed.get(name), entries.get(name)) ?? [])
+    const disputed = await withDisputedTags(calls, expected, (name) => entries.get(name)?.seen)
+    const notRevoked = disputed.filter(({ name }) => this.#machineOf(name, listed.get(name), entries.get(name)) !== undefined)
+    return [...dropped, ...notRevoked].map(asDeadMember)
   }
 
   /** Whether gossip says that a member has retired, and this node knows of no record of that. */
@@ -175,7 +185,7 @@ export class Inventory {
       ...(address !== undefined && at > 0 && { lastHeardAt: at }),
       ...(address !== undefined && { address }),
       ...(version !== undefined && { version }),
-      tags: { ...(member?.tags ?? seen?.tags) },
+      tags: { ...(isDropped ? (seen ?? member) : member)?.tags },
       ...(releases && { releases }),
       ...(clockAheadMs !== undefined && { clockAheadMs }),
     }
@@ -183,6 +193,6 @@ export class Inventory {
 }
 
 /** A machine that is not listed, in the form that selectors match. Its port is unknown; 0 would mean that it takes no deliveries. */
-export function asDeadMember({ name, tags }: InventoryMachine): Member {
+export function asDeadMember({ name, tags }: Pick<Member, 'name' | 'tags'>): Member {
   return { name, tags, status: 'dead', address: '', gossipPort: 0, swarmPort: 1, incarnation: 0, isSeed: false, protocol: 0 }
 }

@@ -257,3 +257,13 @@ test('in a secured cluster, gossip alone retires nobody from an order, be it giv
   gossipRetirement()
   assert.deepEqual(await statesOf([...waiting, ...(await giveBoth())]), ['done', 'done', 'done', 'done'])
 })
+
+test('other tags take a machine out of a selector only if the machine confirms them', async (t) => {
+  const { bed } = await secured(t, WEB_AND_DB)
+  const seen = { at: 1, isLive: true, address: '10.0.0.1', tags: { role: 'web' } }
+  for (const name of ['web2', 'db1']) await bed.of('seed1').records.write(subjectOf(name), [{ key: 'seen', value: seen }])
+  stop(bed, 'web2')
+  bed.cluster.change({ ...bed.cluster.members.get('web2')!, tags: { role: 'db' } })
+  const { state, members } = await bed.awaited(bed.send('seed1', { source: await bed.file('f', randomBytes(KIB)), selector: 'role=web' }))
+  assert.deepEqual([state, members.map(({ name }) => name)], ['partial', ['web1', 'web2']])
+})

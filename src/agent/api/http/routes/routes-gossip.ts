@@ -93,7 +93,7 @@ export const GOSSIP_ROUTES = [
     beyondLimits: 'retire members',
     summary: 'Retire a dead or stopped member',
     description:
-      'It counts as one that left, on all nodes, and is not expected any more; with `prune` it is forgotten at once, and need not be known here. In a secured cluster `prune` needs a seed or an admin token, and so does any use at an outbound member.',
+      'It counts as one that left, on all nodes, and is not expected any more; with `prune` it is forgotten at once, and need not be known here. In a secured cluster it needs a seed or an admin token.',
     pathParams: NAME_PARAM,
     body: forgetOrder,
     responses: { 200: json('The others are told.', done) },
