@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster } from '../testing/cluster.ts'
+import { Cluster, PATIENT } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { programOf, skipWithout, VERSION_0_6 } from './testing/released-programs.ts'
 import { upgradeInPlace } from './testing/upgrade-in-place.ts'
@@ -14,35 +14,52 @@ test('the data directories of 0.6.0 go on delivering after an upgrade and a chow
   upgradeInPlace(t, programOf(VERSION_0_6)),
 )
 
-test('signed orders go in both directions, and an agent of 0.6.0 takes one that allows a hazard', { skip }, async (t) => {
-  const cluster = await Cluster.open(t)
-  const secured = new SecuredCluster(cluster)
-  const main = programOf(VERSION_0_6)
-  const old = await cluster.start('old', { main, dataDirectory: await secured.directory('old', 'seed') })
-  const today = await cluster.start('today', { join: [old], dataDirectory: await secured.directory('today', 'seed') })
-  await cluster.joined(old, today)
+test(
+  'signed orders go in both directions, and an agent of 0.6.0 takes one that allows a hazard, and signed events',
+  { skip },
+  async (t) => {
+    const cluster = await Cluster.open(t)
+    const secured = new SecuredCluster(cluster)
+    const main = programOf(VERSION_0_6)
+    const flags = ['--event-handler', 'user,query=test "$POLYCAST_SENDER" = today && wc -c']
+    const old = await cluster.start('old', { main, flags, dataDirectory: await secured.directory('old', 'seed') })
+    const today = await cluster.start('today', { join: [old], flags, dataDirectory: await secured.directory('today', 'seed') })
+    await cluster.joined(old, today)
 
-  for (const [sender, receiver] of [
-    [today, old],
-    [old, today],
-  ] as const) {
-    const source = path.join(cluster.directory, sender.name)
-    const send = async (...flags: string[]): Promise<void> => {
-      const { code, stdout, stderr } = await sender.cli('send', source, '--to', receiver.name, ...flags)
-      assert.equal(code, 0, stdout + stderr)
+    for (const words of [
+      ['event', 'e'],
+      ['event', 'e', 'x'.repeat(64_000)],
+      ['event', 'e', 'x'.repeat(65_534)],
+      ['event', 'e', 'x'.repeat(400), '--to', 'old'],
+    ]) {
+      const { stdout } = await today.cli(...words, '--report', '--json', ...PATIENT)
+      assert.match(stdout, /"name": ?"old",\s*"outcome": ?"done"/)
     }
-    for (const name of ['index', 'dropped']) await cluster.file(`${sender.name}/${name}`, Buffer.from('1'))
-    await send()
-    await cluster.file(`${sender.name}/index`, Buffer.from('2'))
-    rmSync(path.join(source, 'dropped'))
-    await send('--mode', '0640')
-    assert.equal(readFileSync(receiver.received(`${sender.name}/index`), 'utf8'), '2')
-    assert.ok(!existsSync(receiver.received(`${sender.name}/dropped`)))
-    await send('--release', '--dest', 'app')
-    assert.equal(readFileSync(receiver.received('app/current/index'), 'utf8'), '2')
-    if (sender === old) continue
-    rmSync(path.join(source, 'index'))
-    await send('--allow', 'source-empty')
-    assert.ok(!existsSync(receiver.received(`${sender.name}/index`)))
-  }
-})
+    assert.match((await today.cli('query', 'q', 'x'.repeat(800), '--to', 'old', ...PATIENT)).stdout, /^old: +801$/m)
+    assert.match((await old.cli('event', 'e', '--report', ...PATIENT)).stdout, /^today: .*nobody has signed it/m)
+
+    for (const [sender, receiver] of [
+      [today, old],
+      [old, today],
+    ] as const) {
+      const source = path.join(cluster.directory, sender.name)
+      const send = async (...flags: string[]): Promise<void> => {
+        const { code, stdout, stderr } = await sender.cli('send', source, '--to', receiver.name, ...flags)
+        assert.equal(code, 0, stdout + stderr)
+      }
+      for (const name of ['index', 'dropped']) await cluster.file(`${sender.name}/${name}`, Buffer.from('1'))
+      await send()
+      await cluster.file(`${sender.name}/index`, Buffer.from('2'))
+      rmSync(path.join(source, 'dropped'))
+      await send('--mode', '0640')
+      assert.equal(readFileSync(receiver.received(`${sender.name}/index`), 'utf8'), '2')
+      assert.ok(!existsSync(receiver.received(`${sender.name}/dropped`)))
+      await send('--release', '--dest', 'app')
+      assert.equal(readFileSync(receiver.received('app/current/index'), 'utf8'), '2')
+      if (sender === old) continue
+      rmSync(path.join(source, 'index'))
+      await send('--allow', 'source-empty')
+      assert.ok(!existsSync(receiver.received(`${sender.name}/index`)))
+    }
+  },
+)
