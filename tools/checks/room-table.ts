@@ -380,6 +380,8 @@ export const ROOMS: readonly Room[] = [
       'src/ssh',
       'src/agent/base/waiting.ts',
       'src/agent/base/time/local-time.ts',
+      'src/agent/base/certificates/join-line.ts',
+      'src/agent/base/certificates/token-flags.ts',
       'src/dashboard/model',
     ],
     mayImportTypesOf: ['src/agent'],
