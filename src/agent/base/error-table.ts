@@ -855,8 +855,8 @@ export const ERRORS = {
   },
   'member-outdated': {
     message:
-      'The agent of {name} is an older version, which does not support an option of this order: permissions, owners, times, deletion, excluded files, dry runs, releases, hooks or batches.',
-    advice: 'Upgrade its agent, or send without these options.',
+      'The agent of {name} is an older version, which does not support an option of this order: permissions, owners, times, deletion, excluded files, dry runs, releases, hooks, batches, a sticky directory or a source with credentials.',
+    advice: 'Upgrade its agent, or send without these options. For a source with credentials, give --mode.',
     variants: {
       'from-outbound': {
         message: 'The agent of {name} is older than 0.4.0, and cannot reach the outbound member that has given this order.',
