@@ -48,6 +48,9 @@ const UNKNOWN: Kind = { maxBytes: 16 * MIB, forMembers: 'nothing' }
 /** The key of the record whose value is the name of a subject's owner. */
 export const OWNER_KEY = 'owner'
 
+/** The key of the record that says that a subject's owner was a seed. Other members cannot add it. */
+export const SEED_KEY = 'seed'
+
 /** The name of a subject's kind; empty for one that this version does not know. */
 export function kindNameOf(subject: string): string {
   const name = subject.slice(0, Math.max(0, subject.indexOf('/')))

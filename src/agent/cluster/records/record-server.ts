@@ -6,7 +6,7 @@ import type { SteadyTime } from '../../base/time/steady-time.ts'
 import type { Caller } from '../../transfer/data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../../base/errors.ts'
 import type { Replicas } from './replicas.ts'
-import { kindNamed, kindNameOf, OWNER_KEY } from './record-kinds.ts'
+import { kindNamed, kindNameOf, OWNER_KEY, SEED_KEY } from './record-kinds.ts'
 import type { RecordRepair } from './record-repair.ts'
 import { RECORDS_COMPARE, RECORDS_COPY, RECORDS_READ, RECORDS_SUMS, RECORDS_WRITE } from './record-messages.ts'
 import type { CopyParams, CopyResult, ReadParams, ReadResult, SentSubject, WriteResult } from './record-messages.ts'
@@ -119,6 +119,7 @@ function mayWrite(parts: Parts, from: Caller, subject: string, written: readonly
   const owners = written.filter(({ key }) => key === OWNER_KEY)
   if (owners.some((record) => valueOf(record) !== from.name)) return false
   const held = store.get(subject)
+  if (held?.has(SEED_KEY) !== true && written.some(({ key }) => key === SEED_KEY)) return false
   if (held !== undefined) return valueOf(held.get(OWNER_KEY)) === from.name
   // A member may claim a new subject only at a replica, because only a replica knows that the subject is new. Any other node would pass a
   // false claim on to the replicas, with the rights of a seed.

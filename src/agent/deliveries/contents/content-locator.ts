@@ -53,6 +53,8 @@ interface IdOptions {
   readonly isWhole?: boolean
   /** This node asks as the owner of a URL or as a standby, and hands the ticket on. */
   readonly isForSource?: boolean
+  /** As `ProviderOptions.forMember`. */
+  readonly forMember?: string | undefined
   /** The members to ask. Default: all live members, seeds first. */
   readonly among?: readonly Member[] | undefined
   readonly signal: AbortSignal
@@ -74,7 +76,12 @@ const SEALED_WAIT_MS = 12_000
 const SEALED_TIMEOUT_MS = 40_000
 
 /** Whether a member may have the content found for an id or an id prefix: not at all, as one of a chosen few, or like any member. */
-export type MayHave = (found: OpenResult, asked: string, member: string, fixedTags?: Caller['fixedTags']) => 'no' | 'private' | 'open'
+export type MayHave = (
+  found: OpenResult,
+  asked: string,
+  member: string,
+  fixedTags?: Caller['fixedTags'] | 'unknown',
+) => 'no' | 'private' | 'open'
 
 /** The URLs that a seed of a secured cluster reads for members, beside public addresses. */
 export interface MemberReads {
@@ -163,10 +170,11 @@ export class ContentLocator {
     const { calls, log } = this.#parts
     const members = (options.among ?? calls.live()).filter((member) => !options.avoid.has(member.name))
     const params: OpenParams = options.isForSource === true ? { id, isForSource: true } : { id }
+    const asked = options.forMember === undefined ? params : { ...params, forMember: options.forMember }
     let ambiguous: unknown
     const found = await firstAnswer(members, options.signal, async (member, signal) => {
       try {
-        const answer = await calls.call(member, CONTENT_OPEN, params, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
+        const answer = await calls.call(member, CONTENT_OPEN, asked, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
         if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) return undefined
         if (options.isWhole === true && answer.contentId === undefined) return undefined
         // Receivers verify a content by its ticket alone, so a ticket that is handed on must name exactly the requested content.
@@ -182,6 +190,16 @@ export class ContentLocator {
     if (options.signal.aborted) throw fail('cancelled', { reason: 'while the members were asked for it' })
     if (ambiguous !== undefined) throw ambiguous
     return undefined
+  }
+
+  /** Whether this node gives one of its contents to an order that has only the rights of `member`. */
+  mayGiveFor(member: string | undefined, { ticket, known }: Publication): boolean {
+    return member === undefined || this.#accessOf(member, { ticket, ...known }) !== 'no'
+  }
+
+  /** Another node asks for the member, so the tags in the member's certificate are unknown. */
+  #accessOf(member: string, found: OpenResult): ReturnType<MayHave> | undefined {
+    return member === this.#parts.calls.selfName ? 'private' : this.#parts.mayHave?.(found, found.ticket.swarmId, member, 'unknown')
   }
 
   /** Finds a member that has a whole content: first among the likely ones, then among all. Never rejects. */
@@ -305,9 +323,11 @@ export class ContentLocator {
     if (params.url !== undefined) return this.#serveUrl(params.url, params, { name: caller, hasSeedRole })
     if (params.id === undefined) throw fail('bad-request', { reason: 'content.open needs a url or an id' })
     const found = await this.#held(params.id)
-    const own = found && this.#parts.mayHave?.(found, params.id, caller, fixedTags)
+    const forMember = hasSeedRole === true ? params.forMember : undefined
+    const own =
+      found && (forMember === undefined ? this.#parts.mayHave?.(found, params.id, caller, fixedTags) : this.#accessOf(forMember, found))
     // The seed hands the ticket on, to a member for which it asked the source or to the receivers of an order that it inherited.
-    const access = own === 'no' && params.isForSource === true && hasSeedRole === true ? 'private' : own
+    const access = own === 'no' && params.isForSource === true && hasSeedRole === true && forMember === undefined ? 'private' : own
     // A member without access gets the same answer as for a content that is not here.
     if (found === null || access === 'no') return null
     if (access === 'open' && limits !== undefined) return null

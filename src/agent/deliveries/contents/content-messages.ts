@@ -38,6 +38,8 @@ const openParams = z.object({
   id: z.exactOptional(idText),
   /** A seed asks for the id as the owner of a URL whose source has named this content, or as the standby of its delivery. */
   isForSource: z.exactOptional(z.boolean()),
+  /** A seed asks with the rights of this member alone. Version 0.6.0 ignores it. */
+  forMember: z.exactOptional(nodeName),
 })
 
 export type OpenResult = NonNullable<Inferred<typeof openResult>>

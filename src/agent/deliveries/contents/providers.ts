@@ -24,6 +24,8 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
   readonly isWhole?: boolean
   /** This node hands the ticket on, and need not be among those who may have the content. Holders accept that only from seeds. */
   readonly isForSource?: boolean
+  /** A content that is named by its id is taken only from a node that would give it to this member. */
+  readonly forMember?: string | undefined
   /** Given if the order has a token. */
   readonly signUrl?: SignUrl | undefined
   readonly signal: AbortSignal
@@ -61,7 +63,10 @@ export async function findProvider(
     return opened
   }
   const here = await publisher.held(source.id)
-  const opened = here === undefined ? await locator.id(source.id, { ...options, avoid }) : openedHere(here)
+  const opened =
+    here !== undefined && locator.mayGiveFor(options.forMember, here)
+      ? openedHere(here)
+      : await locator.id(source.id, { ...options, avoid })
   if (opened !== undefined) return opened
   throw withDamage(fail('content-not-found', { id: source.id, where: 'on any live member' }), await publisher.damageOf(source.id))
 }

@@ -31,7 +31,8 @@ export class Transfers {
   /** Joins the transfer of the ticket's swarm or begins it. */
   join(ticket: Ticket, onProgress: ProgressListener, options: FetchOptions = {}): TransferHold {
     const running = this.#running.get(ticket.swarmId)
-    const isSameWay = running !== undefined && isDeepStrictEqual(running.ticket.trackers, ticket.trackers)
+    const isSameWay =
+      running !== undefined && isDeepStrictEqual([running.ticket.trackers, running.ticket.pass], [ticket.trackers, ticket.pass])
     const joined = isSameWay ? running : this.#begin(ticket, options)
     joined.holds++
     const unwatch = joined.transfer.onProgress(onProgress)

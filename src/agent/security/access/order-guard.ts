@@ -18,7 +18,7 @@ import type { Credential } from './access-token.ts'
 import type { OrderSigner } from './api-access.ts'
 import { bridgesOf, identityIn, signerOf, signOrder } from './signed-order.ts'
 import type { OrderSignature, OrderTerms, OrderWords } from './signed-order.ts'
-import { forbiddenRights, mayReach, maySteer } from './token-limits.ts'
+import { forbiddenRights, isLimited, mayReach, maySteer } from './token-limits.ts'
 import { provedCertificate } from './token-proof.ts'
 
 export interface OrderGuardOptions {
@@ -193,6 +193,16 @@ export class OrderGuard {
     if (role === 'seed') return name === words.origin
     if (role === 'node') return name === words.origin && this.#options.takesFromMembers()
     return mayOrder(identity) && members.every((member) => mayReach(identity, member)) && destinations?.some(isWithin) !== false
+  }
+
+  /** The sources that an order's signer may name: every content, only URLs and its own contents, or nothing for other machines. */
+  reachOf(words: OrderWords, signature: OrderSignature | undefined): 'all' | 'own' | 'nothing' {
+    const certificate = signature && signerOf(words, signature)
+    const identity = certificate && this.#peers.examine(certificate, signature.at, bridgesOf(signature))
+    if (identity === undefined || identity instanceof Error) return 'nothing'
+    if (identity.role === 'node') return this.mayMembersOrder ? 'own' : 'nothing'
+    if (identity.role !== 'seed' && !mayOrder(identity)) return 'nothing'
+    return isLimited(identity) ? 'own' : 'all'
   }
 
   /**

@@ -146,6 +146,8 @@ export interface FetchOptions {
   readonly dest?: string | undefined
   /** The id of the order that wants the content, for `lookAhead`. */
   readonly orderId?: string
+  /** The ticket must lead to the content's head, even if the content is whole here. Its id alone proves no access. */
+  readonly needsPass?: boolean
 }
 
 /** All bytes of a short content, which have the digest that was announced. */

@@ -11,6 +11,7 @@ import type {
   CallOptions,
   ContentSupply,
   DataPlane,
+  FetchOptions,
   PublishedContent,
   PublishInput,
   PublishOptions,
@@ -210,7 +211,7 @@ export class FakeNode implements DataPlane {
     return this.cluster.hasPasses ? { ...ticket, pass: `pass of ${this.name}` } : ticket
   }
 
-  fetch(ticket: Ticket, options: { isForImages?: boolean } = {}): Transfer {
+  fetch(ticket: Ticket, options: FetchOptions = {}): Transfer {
     this.fetched(ticket)
     return new FakeTransfer(this, ticket, options.isForImages === true)
   }

@@ -40,6 +40,8 @@ export const archivedRelease = z.object({
   orderedBy: optional(text),
   /** The result of `holderOf` for the token that signed the order. Agents before 0.4.0 record only the token's name. */
   holder: optional(text),
+  /** See `copiedOrder`. */
+  broughtBy: optional(nodeName),
   batches: z.object({ batch: text, maxFailed: text }).optional(),
   settings: z.object({
     ...{ name: text, createDirectories: z.boolean(), isTree: optional(z.boolean()), attributes: optional(fileAttributes) },
@@ -65,6 +67,7 @@ export function archivedOf(order: ShownOrder): ArchivedRelease {
     ...{ dest: destOf(order), createdAt, origin: lead?.origin, hasEnded: ended !== undefined },
     ...(order.orderedBy !== undefined && { orderedBy: order.orderedBy }),
     ...(token !== undefined && { holder: holderOf(token) }),
+    ...(order.broughtBy !== undefined && { broughtBy: order.broughtBy }),
     doneCount: Object.values(members).filter((receipt) => receipt?.status === 'done').length,
     batches: rollout && { batch: rollout.batches.join(), maxFailed: rollout.maxFailed },
     settings: settingsOf(order),

@@ -209,10 +209,11 @@ export class Destinations {
       const told = archivedOf(order)
       // The verdict needs all receipts, so an asker that sees only its own takes the archive's entry.
       const entry = order.isPartial === true ? (proven.get(keyOf(told)) ?? told) : told
-      // A shown order has no signature, so its holder is taken from the proven entry.
-      const { holder } = proven.get(keyOf(entry)) ?? {}
+      // A shown order has no signature, so the fields that follow from that are taken from the proven entry.
+      const { holder, broughtBy } = proven.get(keyOf(entry)) ?? {}
       if (isSecured && !proven.has(keyOf(entry))) unproven.push(entry)
-      else live.set(entry.id, { ...laterOf(live.get(entry.id) ?? entry, entry), ...(holder !== undefined && { holder }) })
+      else
+        live.set(entry.id, { ...laterOf(live.get(entry.id) ?? entry, entry), ...(holder && { holder }), ...(broughtBy && { broughtBy }) })
     }
     const places = new Map<string, ArchivedRelease[]>()
     for (const entry of [...archived.filter(({ id }) => !live.has(id)).map(gone), ...live.values()].filter(isSeen))

@@ -43,9 +43,15 @@ type Placed = Pick<ShownOrder, 'dest' | 'name' | 'attributes' | 'placing' | 'ste
 /** `name` is that of the order's content. Errors: usage, selector-…, hook-forgotten, standing-outdated. */
 export async function inherit(parts: Parts, given: SendOrder, name: string): Promise<Inheritance> {
   const { cluster, destinations } = parts
+  const alone: Inheritance = { order: given, standingOf: () => ({ fields: {}, ending: [] }) }
   // Over ssh no order stands, and the command has completed its order from the hosts' own histories.
-  if (destinations.isTemporary || given.asProgram !== undefined) return { order: given, standingOf: () => ({ fields: {}, ending: [] }) }
+  if (destinations.isTemporary || given.asProgram !== undefined) return alone
   parseSelector(given.selector)
+  // The receivers refuse an order outside its token's places. It must not learn the hooks or the standing orders there first.
+  const [places, dest] = [parts.signer?.identity.destinations, destOf({ dest: orderedDest(given), name })]
+  // Only the receivers know their roots, so only they can compare a relative path with an absolute one.
+  if (places?.every((place) => posix.isAbsolute(place) === posix.isAbsolute(dest)) === true && !destinations.isWithin(places, dest))
+    return alone
   const asking = cluster.runningOrders(given.release === true, parts.signer)
   const order = given.release === true ? await withStepsOfHistory(parts, given, name, asking) : given
   const standing = (await asking).filter((one) => one.standing !== undefined && one.steps?.program === undefined)

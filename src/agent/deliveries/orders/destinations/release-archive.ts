@@ -24,6 +24,7 @@ import type { Subject } from '../../../cluster/records/record.ts'
 import type { Reach, Records } from '../../../cluster/records/records.ts'
 import { signedSelector } from '../../../security/access/signed-order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
+import { inheritedRights } from '../failover/inherited-rights.ts'
 import { headOf, idOf, orderOf } from '../failover/order-records.ts'
 import type { LedOrder } from '../failover/order-records.ts'
 import { wordsOf } from '../order-words.ts'
@@ -101,14 +102,15 @@ export class ReleaseArchive {
   }
 
   async #writeDue(): Promise<void> {
-    const { records, log, closing } = this.#parts
+    const { records, log, closing, guard } = this.#parts
     // This runs from the change callback of a write that is still under way, so let that write finish first.
     await Promise.resolve()
     while (this.#due.size > 0 && !closing.aborted) {
-      const entries = [...this.#due]
-        .flatMap((subject) => orderOf(records.held(subject)) ?? [])
-        .filter((order) => this.#wasAllowed(order))
-        .map(archivedOf)
+      const entries = [...this.#due].flatMap((subject) => {
+        const held = records.held(subject)
+        const order = orderOf(held)
+        return order !== undefined && this.#wasAllowed(order) ? archivedOf({ ...order, ...inheritedRights(guard, order, held) }) : []
+      })
       this.#due.clear()
       for (const dest of new Set(entries.map((entry) => entry.dest))) {
         await this.#write(dest, entries).catch((error: unknown) => {

@@ -65,13 +65,14 @@ export async function prepareUndo(
   // A standing order for a wider group is not cancelled, because it still serves the other members.
   const ending = overruled.filter((entry) => entry.verdict === 'running' || (entry.isStanding && entry.selector === selector))
   for (const { id } of ending) await cluster.leadership.command(id, 'cancel', signer)
-  const contentId = target?.contentId
-  const supply = contentId === undefined ? NO_SUPPLY : await providerOf(parts, contentId, signal)
+  const { contentId, broughtBy } = target ?? {}
+  const supply = contentId === undefined ? NO_SUPPLY : await providerOf(parts, contentId, broughtBy, signal)
   const record = {
     ...{ ...settings, ...course, selector, dest: undone.dest, attempt: 0, ticket: supply.ticket, isTracker: supply.isTracker },
     source: { kind: 'id', id: contentId ?? undone.contentId ?? supply.ticket.swarmId } as const,
     ...(target !== undefined && contentId !== undefined && { returnsTo: target.id, contentId, namedContent: contentId }),
     ...(leftOut !== undefined && { leftOut }),
+    ...(broughtBy !== undefined && { broughtBy }),
     ...(isStanding && { standing: 'beginning' as const }),
     warnings: warningsOf(plan),
     ...fields,
@@ -166,8 +167,14 @@ function courseOf({ undone, target }: Planned, order: UndoOrder): ReturnType<typ
 }
 
 /** Without a provider the undo still works for the members that have the folder. */
-async function providerOf({ calls, ticketSupplier }: UndoParts, id: string, signal: AbortSignal): Promise<Supply> {
-  return ticketSupplier.open({ kind: 'id', id }, { isWhole: true, isForSource: calls.self.isSeed, signal }).catch((error: unknown) => {
+async function providerOf(
+  { calls, ticketSupplier }: UndoParts,
+  id: string,
+  forMember: string | undefined,
+  signal: AbortSignal,
+): Promise<Supply> {
+  const options = { isWhole: true, isForSource: calls.self.isSeed, forMember, signal }
+  return ticketSupplier.open({ kind: 'id', id }, options).catch((error: unknown) => {
     if (isPolycastError(error, 'content-not-found') || isPolycastError(error, 'content-incomplete')) return NO_SUPPLY
     throw error
   })

@@ -16,6 +16,7 @@ import { asPolycastError, fail, isPolycastError, PolycastError, serialiseError }
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Decisions } from '../../../cluster/etcd/decisions.ts'
+import { SEED_KEY } from '../../../cluster/records/record-kinds.ts'
 import { ballotOf } from '../../../cluster/records/record.ts'
 import type { Change, Written } from '../../../cluster/records/records.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
@@ -26,6 +27,7 @@ import { termsOf, wordsOf } from '../order-words.ts'
 import { partialError } from '../receivers.ts'
 import { DELIVERY_COMMAND, DELIVERY_DRIVES } from './failover-messages.ts'
 import type { CommandParams } from './failover-messages.ts'
+import { inheritedRights } from './inherited-rights.ts'
 import type { Found } from './lookup.ts'
 import { CLAIM_KEY, etcdEntryOf, headOf, idOf, memberChange, ORDER_KEY, orderChanges, orderOf } from './order-records.ts'
 import { missingMembersOf, namesIn, ownerChange, subjectOf } from './order-records.ts'
@@ -300,10 +302,12 @@ export class LeadershipDriver {
     // The order has the number of its members, which must fall when one is taken off.
     if (!hasOrder && members.every((name) => Object.hasOwn(order.members, name))) return receiptsOf(members)
     const signed = order.signed ?? guard?.sign(wordsOf(order, order.lead.origin), termsOf(order))
+    const isOfSeed = guard?.isSeed === true && order.lead.origin === calls.selfName
     const hasClaim = held?.get(CLAIM_KEY)?.isPinned === true
     // A replica may have missed an earlier write, and would then show a wrong result. So the end comes after all receipts, in one write.
     return [
       ...receiptsOf(order.ended === undefined ? members : [...new Set([...members, ...Object.keys(order.members), ...namesIn(held)])]),
+      ...(isOfSeed ? [{ key: SEED_KEY, value: true }] : []),
       ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), shunsOlderStandbys(calls, order)),
       ...(hasClaim ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]
@@ -321,15 +325,18 @@ export class LeadershipDriver {
     }
   }
 
-  /** Sets the fields of an inherited order that the machine only passes on: the signature, the tracker and the text of the error. */
-  #adapted({ signed: replicated, ended, ...order }: OrderRecord): OrderRecord {
-    const { ledger, calls } = this.#parts
+  /** Sets the fields of an inherited order that the machine only passes on: its rights, the tracker and the text of the error. */
+  #adapted(inherited: OrderRecord): OrderRecord {
+    const { ledger, calls, records, guard } = this.#parts
+    const { signed: replicated, ended, ...order } = inherited
+    const isOthers = order.lead !== undefined && order.lead.origin !== calls.selfName
     const own = order.lead?.origin === calls.selfName ? ledger.orders.get(order.id) : undefined
     // An origin signs its operator's orders anew each time.
     const signed = own === undefined ? replicated : own.signed
     const isTracker = order.ticket.trackers[0] === calls.selfAddress
     const adapted = {
       ...order,
+      ...(isOthers && inheritedRights(guard, inherited as LedOrder, records.held(subjectOf(order.id)))),
       ...(signed && { signed }),
       ...(order.isTracker && !isTracker && { orphanedAttempt: order.attempt }),
       isTracker,

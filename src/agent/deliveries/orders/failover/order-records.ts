@@ -2,6 +2,7 @@
  * An order as records, and back (docs/specs/17-records.md §8). Its subject has these keys:
  *
  *     owner      the name of the origin
+ *     seed       set if the origin was a seed of a secured cluster
  *     claim      the last claim of a standby: only its ballot counts
  *     order      the order without its members, and their number; pinned until it has ended. `withNeeds` and `wrapped` keep it from older
  *                standbys

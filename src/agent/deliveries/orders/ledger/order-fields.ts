@@ -137,6 +137,8 @@ export const copiedOrder = shownOrder.extend({
   here: optional(z.boolean()),
   /** The content that the order names by its id, where this node had it. */
   namedContent: optional(hex),
+  /** A member that is no seed has named the content. So it is taken only from nodes that would give it to that member. */
+  broughtBy: optional(nodeName),
   /** The signature of a client that gave the order with its own token. Otherwise this node signs anew for each receiver. */
   signed: optional(orderSignature),
   /** Members that were not told of the end, and so may still carry the order out. */

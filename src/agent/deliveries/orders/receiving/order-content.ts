@@ -2,6 +2,7 @@
 import { dirname } from 'node:path'
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
+import { mustBringContent } from '../sending/content-access.ts'
 import { receivedPlacing } from '../allowed-hazards.ts'
 import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import { Throttle } from '../../../base/time/throttle.ts'
@@ -130,6 +131,14 @@ export class OrderContent {
     throw fail('order-refused', { member: calls.selfName, reason, hint: `Find out what runs on ${origin.name}.` })
   }
 
+  /** Whether the origin has to show that it has the content, although that may be here already for other orders. */
+  get #needsPass(): boolean {
+    const { signed, ticket, origin } = this.record
+    const given = [...this.parts.ledger.givenTo(ticket.swarmId)]
+    const isOfOthers = ticket.pass === undefined || (given.length > 0 && !given.includes(`name=${origin.name}`))
+    return isOfOthers && mustBringContent(signed)
+  }
+
   /** The receipt's fields about the difference. */
   get update(): UpdateOutcome {
     return this.#update?.outcome ?? {}
@@ -157,7 +166,11 @@ export class OrderContent {
       update?.note(progress)
       this.report(progress)
     }
-    this.#hold = this.parts.transfers.join(this.record.ticket, onProgress, { ...options, orderId: this.record.id })
+    this.#hold = this.parts.transfers.join(this.record.ticket, onProgress, {
+      ...options,
+      orderId: this.record.id,
+      needsPass: this.#needsPass,
+    })
     update?.begin()
     this.isFetching = true
     const done = this.#hold.done.catch((error: unknown) => {

@@ -14,6 +14,7 @@ import { allowingWriters } from '../../../transfer/sources/open-sources.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { OpenedTerms, OrderRecord } from '../ledger/ledger-records.ts'
+import type { Ledger } from '../ledger/ledger.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import { wantedPath } from '../receiving/wanted-path.ts'
 import type { DryRunParts } from './dry-run.ts'
@@ -23,6 +24,7 @@ import type { TicketSupplier, Supply } from './ticket-supplier.ts'
 
 export interface OpeningParts extends DryRunParts {
   readonly calls: Calls
+  readonly ledger: Ledger
   readonly ticketSupplier: TicketSupplier
   readonly guard?: OrderGuard | undefined
   readonly standingLike: (order: OrderRecord, signer: OrderSigner | undefined) => Promise<string[]>
@@ -58,6 +60,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     placing: order.placing,
     choice: choiceFor(order, calls),
     priority: order.priority,
+    forMember: order.broughtBy,
     allow: (checked === undefined ? order.placing : allowingWriters(order.placing))?.allow,
     freshness: { ...freshness, isForDelivery: true, ...(given && { since: given.since }) },
     again: given === undefined ? readingAgain(order) : checked,
@@ -68,6 +71,9 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     signal,
   })
   const supply = isDryRun ? await (await import('./dry-run.ts')).fingerprintSupply(parts, opened, signal) : opened
+  // A dry run gives its content to nobody, so no member may fetch that by its id.
+  const read = isDryRun && guard !== undefined && source.kind === 'path' ? await opened.sealed : undefined
+  if (read !== undefined) await parts.ledger.record({ t: 'given', contentId: read.contentId, to: '' })
   const terms: OpenedTerms = { name: isNamed ? order.name : opened.ticket.name, ...sparing(order, opened.rules) }
   const whole = { ...order, ...terms }
   const isMoved = wantedPath(whole) !== wantedPath(order)

@@ -28,6 +28,7 @@ import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
 import { watchRetirements, type RetirementParts } from './retired-members.ts'
 import type { Supply } from './ticket-supplier.ts'
+import { isVouchedFor } from './content-access.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { SupplyLineParts } from './supply-line.ts'
 
@@ -349,7 +350,8 @@ export class SentDelivery {
       signal: this.#abort.signal,
       sealed: (sealed) => {
         this.#endReading()
-        if (guard !== undefined) this.#record({ t: 'given', contentId: sealed.contentId, to: order.selector })
+        if (guard !== undefined && isVouchedFor(order, this.#parts.calls.selfName))
+          this.#record({ t: 'given', contentId: sealed.contentId, to: order.selector })
         if (order.contentId !== sealed.contentId) this.#record({ t: 'order-sealed', id, ...sealed })
         this.handle({ type: 'progress', members: [] })
       },

@@ -76,13 +76,14 @@ export class TicketSupplier {
   async reopen(order: OrderRecord, signal: AbortSignal, source?: SourceName): Promise<Supply> {
     const sealed = order.contentId === undefined ? undefined : { contentId: order.contentId, totalBytes: order.totalBytes ?? 0 }
     if (!order.isTracker) return { ticket: order.ticket, isTracker: false, sealed: Promise.resolve(sealed) }
-    const { publisher } = this.#parts
+    const { publisher, locator } = this.#parts
     const here = await publisher.complete(order.contentId ?? order.ticket.swarmId)
     if (here === undefined) return this.#openElsewhere(order, signal, source)
     const own = publisher.ofContent({ ...here, name: order.ticket.name })
+    if (!locator.mayGiveFor(order.broughtBy, own)) return this.#openElsewhere(order, signal, source)
     // The receivers know the swarm by the id in their ticket, so that id is kept if possible. It is gone if the bytes are now here only as
     // another content.
-    const isKnown = (await publisher.complete(order.ticket.swarmId)) !== undefined
+    const isKnown = (await publisher.complete(order.ticket.swarmId))?.id === here.id
     return { ticket: isKnown ? publisher.ticket(order.ticket) : own.ticket, isTracker: true, sealed: own.sealed }
   }
 
@@ -97,8 +98,12 @@ export class TicketSupplier {
   }
 
   /** The supply of a member that has the whole content. Undefined if there is none among those asked, by default all. */
-  async openAtHolder({ contentId, ticket }: OrderRecord, signal: AbortSignal, among?: readonly Member[]): Promise<Supply | undefined> {
-    const opened = await this.#parts.locator.id(contentId ?? ticket.swarmId, { avoid: new Set(), signal, isWhole: true, among })
+  async openAtHolder(
+    { contentId, ticket, broughtBy: forMember }: OrderRecord,
+    signal: AbortSignal,
+    among?: readonly Member[],
+  ): Promise<Supply | undefined> {
+    const opened = await this.#parts.locator.id(contentId ?? ticket.swarmId, { avoid: new Set(), signal, isWhole: true, among, forMember })
     return opened?.known && { ticket: opened.ticket, isTracker: false, sealed: Promise.resolve(opened.known) }
   }
 
@@ -128,7 +133,11 @@ export class TicketSupplier {
     const options = { ...how, ...allowingWriters(placing), name, placing, choice, priority }
     const isStandby = !isOwn(order, this.#parts.calls.selfName)
     // The holders know a standby neither as a receiver nor as the origin, so it has to ask with `isForSource`.
-    const byId = { ...options, isForSource: (isStandby || order.returnsTo !== undefined) && contentId !== undefined }
+    const byId = {
+      ...options,
+      forMember: order.broughtBy,
+      isForSource: (isStandby || order.returnsTo !== undefined) && contentId !== undefined,
+    }
     if (source.kind === 'id') return this.open({ kind: 'id', id: contentId ?? source.id }, byId)
     // A tracker elsewhere may have died after the end of its reading, and before it told this node.
     const id = contentId ?? (order.isTracker ? undefined : order.ticket.swarmId)

@@ -60,5 +60,7 @@ test('a member gets nothing by a pass that it has made up and handed to a node, 
   // The origin would tell the head for the pass that the node has from it.
   for (const address of [addresses[2]!, addresses[0]!]) await named.fetch(madeUp(address)).done
   await named.fetch({ ...madeUp(addresses[2]!), header: 'AAAA' }).done
+  for (const ticket of [...addresses.map(madeUp), { ...content, trackers: [addresses[0]!] }])
+    await assert.rejects(named.fetch(ticket, { needsPass: true }).done, { code: 'content-not-found' })
   await assert.rejects(other.fetch(madeUp(addresses[1]!)).done, { code: 'content-not-found' })
 })

@@ -115,12 +115,18 @@ export class Fetching {
   }
 
   /** The session of a ticket's swarm: the running one, or a new one. Errors: content-not-found, and those of the store. */
-  async join(ticket: Ticket, { isForImages, dest }: FetchOptions, signal: AbortSignal, memory?: Reservation): Promise<Session> {
+  async join(
+    ticket: Ticket,
+    { isForImages, dest, needsPass = false }: FetchOptions,
+    signal: AbortSignal,
+    memory?: Reservation,
+  ): Promise<Session> {
     const { sessions, passes, store, address, options } = this.#host
     const { swarmId, pass, multicastWaitMs } = ticket
     const trackers = ticket.trackers.filter((tracker) => tracker !== address())
+    if (needsPass && pass === undefined && passes !== undefined) throw sessions.notHere(swarmId)
     const isNewPass = pass !== undefined && passes?.has(swarmId, pass) === false
-    const told = isNewPass ? await this.#takePass({ ...ticket, pass }, trackers, signal) : undefined
+    const told = isNewPass ? await this.#takePass({ ...ticket, pass }, trackers, needsPass, signal) : undefined
     const found = store().find(swarmId)
     await found?.recovered()
     const isHere = found !== undefined && (await isWhole(found))
@@ -191,14 +197,19 @@ export class Fetching {
     return (await this.#host.store().hasUnknownFiles(dest, expectedBytes)) ? this.#host.trees.survey(dest, manifest, signal) : undefined
   }
 
-  /** Keeps the pass of a ticket once the ticket has led to the content's head. A content that is whole here needs no pass. */
-  async #takePass(ticket: Ticket & { pass: string }, trackers: readonly string[], signal: AbortSignal): Promise<Manifest | undefined> {
+  /** Keeps the pass of a ticket once the ticket has led to the content's head. A content that is whole here may do without. */
+  async #takePass(
+    ticket: Ticket & { pass: string },
+    trackers: readonly string[],
+    isNeeded: boolean,
+    signal: AbortSignal,
+  ): Promise<Manifest | undefined> {
     try {
       const manifest = await this.#manifestBy(ticket, trackers, signal)
       this.#host.passes?.add(ticket.swarmId, ticket.pass)
       return manifest
     } catch (error) {
-      if (this.#host.store().find(ticket.swarmId)?.info().state !== 'complete') throw error
+      if (isNeeded || this.#host.store().find(ticket.swarmId)?.info().state !== 'complete') throw error
       return undefined
     }
   }
