@@ -9,7 +9,7 @@ interface UsedProof {
 }
 
 /** Beyond this number the oldest proof is dropped. All that were signed before it then count as used. */
-export const MAX_USED: number = 32_768
+const MAX_USED = 32_768
 
 export class UsedProofs {
   readonly #now: () => number
