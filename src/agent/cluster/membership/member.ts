@@ -89,6 +89,15 @@ export function changedTags(tags: Readonly<Record<string, string>>, { set = {}, 
   return { ...Object.fromEntries(kept), ...set }
 }
 
+/**
+ * A member with only those of its tags that its certificate does not contradict. A tag of the certificate alone does not count either,
+ * because a limited member may show an old certificate after a seed has changed its tags.
+ */
+export function withProvenTags(member: Member, fixed: Readonly<Record<string, string>> = {}): Member {
+  const proven = Object.entries(member.tags).filter(([key, value]) => !Object.hasOwn(fixed, key) || fixed[key] === value)
+  return { ...member, tags: Object.fromEntries(proven) }
+}
+
 /** The most bytes of all tags of a node together. It is memberlist's limit. */
 export const MAX_TAGS_BYTES = 512
 

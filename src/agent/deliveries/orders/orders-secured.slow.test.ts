@@ -42,6 +42,8 @@ test('a member whose announced tags differ from its certificate gets neither an 
     bed.node(name).call(bed.node('seed1').address, CONTENT_OPEN.name, { id: sent.contentId }, { timeoutMs: 1000 })
   assert.notEqual(await open('web1'), null)
   assert.equal(await open('web2'), null)
+  bed.cluster.fixedTags.set('db1', { role: 'web' })
+  assert.equal(await open('db1'), null, 'its certificate is from before a seed changed its tags')
 })
 
 test('an order whose source answers late is signed again with the name that the source gives', async (t) => {

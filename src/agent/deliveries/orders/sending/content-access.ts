@@ -8,6 +8,7 @@ import { identityIn, type OrderSignature } from '../../../security/access/signed
 import { isLimited } from '../../../security/access/token-limits.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
+import { withProvenTags } from '../../../cluster/membership/member.ts'
 import { matches, parseSelector } from '../../../cluster/membership/selector.ts'
 
 const ID_DIGITS = 64
@@ -16,7 +17,7 @@ export function mayHaveBy(ledger: Ledger, calls: Calls): MayHave {
   return ({ contentId, ticket: { swarmId } }, asked, name, fixedTags) => {
     const announced = fixedTags === 'unknown' ? { ...calls.self, name, tags: {} } : calls.member(name)
     if (announced === undefined) return 'no'
-    const member = fixedTags === 'unknown' ? announced : { ...announced, tags: { ...announced.tags, ...fixedTags } }
+    const member = fixedTags === 'unknown' ? announced : withProvenTags(announced, fixedTags)
     const { sure, claimed } = underWay(ledger, calls.selfName, swarmId)
     const given = [...ledger.givenTo(contentId ?? swarmId), ...sure]
     // An order that has only claimed a content must not open one that is here for others.

@@ -13,7 +13,7 @@ import { posix } from 'node:path'
 import { isWithin } from '../../../../outputs/disk/directory.ts'
 import type { TokenShown } from '../../../cluster/calls/call-fields.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
-import type { Member } from '../../../cluster/membership/member.ts'
+import { withProvenTags, type Member } from '../../../cluster/membership/member.ts'
 import { matches, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
@@ -129,7 +129,7 @@ export class Viewers {
   /** Whether a selector matches a member. The tags of its certificate take precedence over those that it announces. */
   isSelected({ name, fixedTags }: NonNullable<Viewer['member']>, selector: string): boolean {
     const member = this.#parts.calls.member(name)
-    return member !== undefined && selects(selector, { ...member, tags: { ...member.tags, ...fixedTags } })
+    return member !== undefined && selects(selector, withProvenTags(member, fixedTags))
   }
 
   #mayOrderAt(viewer: Viewer, dest: string, selector: string): boolean {
