@@ -106,7 +106,10 @@ export class AgentTrust {
         return { bind: isUnspecified(httpBind) || isLoopback(httpBind) ? undefined : httpBind, names: apiAliases }
       },
     })
-    context.onStop('trust', () => Promise.all([renewer.close(), access.events.close()]))
+    context.onStop('trust', () => {
+      renewer.close()
+      return access.events.close()
+    })
     return new AgentTrust(context, parts, renewer)
   }
 

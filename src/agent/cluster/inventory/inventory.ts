@@ -31,7 +31,7 @@ const RETIRING_MS = 60_000
 const RETIRE_TIMEOUT_MS = 3000
 
 /** `inventory.retire`: the caller leaves for good. */
-const INVENTORY_RETIRE = nodeCall('inventory.retire', nothing, nothing)
+const INVENTORY_RETIRE = nodeCall('inventory.retire', z.object({}), nothing)
 
 const optional = z.exactOptional
 
