@@ -54,6 +54,9 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
     await assertOneCopy()
   })
 
+  // This step replaces the seeds. It comes before the third node, which is switched off later and so must not get one.
+  await t.test("a pod without a token gets nothing at any port, and one with the manual's token delivers", () => tryStranger(kube))
+
   await t.test("a new node's first pod pulls through the cluster", async () => {
     const tokens = await kube.shell(TOKENS)
     await kube.shell(`${blockOf('Nodes that come and go')}${ROLLED_OUT}`)
@@ -63,8 +66,6 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
     await kube.shell('kubectl wait --for condition=Ready pod/on-n3 --timeout 3m')
     await assertOneCopy()
   })
-
-  await t.test("a pod without a token gets nothing at any port, and one with the manual's token delivers", () => tryStranger(kube))
 
   await t.test('a node without an agent loses the taint at the time limit, and the account can change nothing else', async () => {
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'absent' }, spec: { taints: [{ key: TAINT, effect: 'NoSchedule' }] } }
