@@ -54,14 +54,14 @@ export function findSocket(protocol: Protocol, own: End, other: End): FoundSocke
  */
 export function findListener(own: End): ListedSocket | undefined {
   if (process.platform !== 'linux' || bytesOf(own.address)?.length !== 4) return undefined
-  const row = Buffer.alloc(ROW_BYTES)
+  const [row, port] = [Buffer.alloc(ROW_BYTES), portText(own.port)]
   let descriptor: number | undefined
   try {
     descriptor = openSync('/proc/net/tcp', 'r')
     while (readSync(descriptor, row) === ROW_BYTES) {
       const text = row.toString('latin1')
       if (!/ 0A |^ *sl /.test(text)) break
-      const found = findInTable(text, own, { address: own.address, port: 0 })
+      const found = text.includes(port) ? findInTable(text, own, { address: own.address, port: 0 }) : undefined
       if (found !== undefined) return found
     }
   } catch {
@@ -83,7 +83,8 @@ function tableOf(name: string): string | undefined {
 
 /** As `findSocket`, in the text of the kernel's tables. */
 export function findInTable(table: string, own: End, other: End): ListedSocket | undefined {
-  const [exact, anywhere, others] = [formsOf(own), formsOf({ ...own, address: '0.0.0.0' }, '::'), formsOf(other)]
+  const [exact, others] = [formsOf(own), formsOf(other)]
+  const anywhere = [4, 16].map((length) => '00'.repeat(length) + portText(own.port))
   const rows = table
     .split('\n')
     .filter((line) => line.includes(portText(own.port)))
@@ -109,10 +110,12 @@ function portText(port: number): string {
   return `:${port.toString(16).padStart(4, '0').toUpperCase()}`
 }
 
-/** An end as the tables write it. A socket of IPv6 shows an IPv4 address in the form `inSix`. */
-function formsOf({ address, port }: End, inSix: string = `::ffff:${address}`): string[] {
-  return [bytesOf(address), ipBytes(address), ipBytes(inSix)].flatMap((bytes) => {
-    if (bytes === undefined) return []
+/** An end as the tables write it. An IPv4 address is mapped by its bytes, because Node takes 10 to 20 ms to parse its first IPv6 text. */
+function formsOf({ address, port }: End): string[] {
+  const plain = bytesOf(address)
+  if (plain === undefined) return []
+  const forms = plain.length === 4 ? [plain, Buffer.concat([Buffer.alloc(10), Buffer.of(255, 255), plain])] : [plain]
+  return forms.map((bytes) => {
     const words = endianness() === 'LE' ? Buffer.from(bytes).swap32() : Buffer.from(bytes)
     return `${words.toString('hex').toUpperCase()}${portText(port)}`
   })
