@@ -169,7 +169,7 @@ async function startHttpCache(
   const replicas = startReplicas({ ...shared, dataDirectory })
   if (config.cache.length === 0) return undefined
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
-  const { hasOwnRights } = await import('./base/serving/peer-user.ts')
+  const { isOwnRequest } = await import('./base/serving/peer-user.ts')
   return startCache({
     ...shared,
     replicas,
@@ -177,7 +177,7 @@ async function startHttpCache(
     upstreams: config.cache,
     viaSeeds: config.cacheViaSeeds,
     credentialsTo: config.cacheCredentials,
-    isOwnUser: hasOwnRights,
+    isOwnUser: isOwnRequest,
     provesDigests: !node.isSecured && !config.isInsecure,
     source: sourceSettings(config),
     supply: contents.blobs,

@@ -25,7 +25,7 @@ import { OpenRequests } from './open-requests.ts'
 import { admitOrigin, type PlayRules } from './play-listener.ts'
 import { takePlayerToken } from './player-token.ts'
 import { isLimited } from '../../security/access/token-limits.ts'
-import { callerOf, hasOwnRights } from '../../base/serving/peer-user.ts'
+import { callerOf, hasOwnRights, isOwnRequest } from '../../base/serving/peer-user.ts'
 import { readJson } from '../../base/serving/request-body.ts'
 import { RefusedSources } from './refused-sources.ts'
 import type { ApiParts, RouteReply } from './route.ts'
@@ -172,7 +172,7 @@ async function answer(
     if (isEndless) liftLimit()
     const taken = route.takesPlayerToken && takePlayerToken(url, request.headers.authorization)
     // Root and the user of an unsecured agent need no token, so one that they show is ignored.
-    const isOwn = options.access?.isSecured === false && route.role !== 'none' && (await hasOwnRights(request.socket))
+    const isOwn = options.access?.isSecured === false && route.role !== 'none' && (await isOwnRequest(request))
     const access = isOwn ? undefined : options.access
     const playerToken = access && taken
     if (route.takesPlayerToken) challenges.push('Basic realm="polycast"')

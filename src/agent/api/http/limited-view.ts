@@ -8,14 +8,18 @@ import type { ApiCaller } from '../../security/access/api-access.ts'
 import { isLimited } from '../../security/access/token-limits.ts'
 import type { Route } from './route.ts'
 
-/** The paths that show the transfers of all orders, or count their bytes. */
-const CLOSED = /^\/(?:metrics$|v1\/(?:board|why|gets|image|mirror-requests))/
+/** The paths that show the transfers of all orders, count their bytes, or carry the cluster's messages. */
+const CLOSED = /^\/(?:metrics$|live\/|v1\/(?:board|why|gets|image|mirror-requests|events|state|topics|streams))/
 
 /** Errors: token-limited. */
 export function checkOpenTo({ signer }: ApiCaller, { path }: Pick<Route, 'path'>): void {
   if (signer === undefined || !isLimited(signer.identity) || !CLOSED.test(path)) return
   const hint = 'Use a token without limits. A seed makes one that only reads: polycast token create --role read'
-  throw fail('token-limited', { name: signer.identity.name, limit: 'has limits, and may not see the transfers of a machine', hint })
+  throw fail('token-limited', {
+    name: signer.identity.name,
+    limit: 'has limits, and may see neither the transfers of a machine nor messages',
+    hint,
+  })
 }
 
 /** A replacer for `JSON.stringify`. A member has nothing until it has everything, and all bytes count as received. */

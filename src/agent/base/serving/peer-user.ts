@@ -1,7 +1,9 @@
 /** Finds the user of the program at the other end of a TCP connection within this machine. Only Linux tells that. */
 import { readFileSync } from 'node:fs'
+import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { isFromHere } from '../addresses.ts'
+import { SOURCE_MARK } from '../rights/source-mark.ts'
 import { findSocket, type FoundSocket } from './socket-table.ts'
 
 export type Ends = Pick<Socket, 'remoteAddress' | 'remotePort' | 'localAddress' | 'localPort'>
@@ -27,6 +29,11 @@ export function peerUserOf(socket: Ends): Promise<number | undefined> {
 /** Whether the peer runs as root or as this process's user, and so can read the same files. False where that cannot be found out. */
 export async function hasOwnRights(socket: Ends): Promise<boolean> {
   return isRootOrSelf(await peerUserOf(socket))
+}
+
+/** As `hasOwnRights`, but false for a request that an agent makes to a source. */
+export async function isOwnRequest({ socket, headers }: IncomingMessage): Promise<boolean> {
+  return !(SOURCE_MARK in headers) && (await hasOwnRights(socket))
 }
 
 export function isRootOrSelf(uid: number | undefined): boolean {

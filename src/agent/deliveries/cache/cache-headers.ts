@@ -1,6 +1,7 @@
 /** The headers that the cache passes between its clients and upstreams (RFC 9110 §7.6.1), and those that restrict sharing (RFC 9111). */
 import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders } from 'node:http'
 import { rangeOf } from '../../transfer/sources/http-identity.ts'
+import { SOURCE_MARK } from '../../base/rights/source-mark.ts'
 
 export type RequestHeaders = Readonly<Record<string, string>>
 export type AnswerHeaders = Record<string, string | string[]>
@@ -24,6 +25,7 @@ const DESCRIPTIVE = new RegExp(
     'origin|access-control-request-(?:method|headers)|sec-fetch-(?:mode|site|dest|user)|upgrade-insecure-requests',
     // Proxies in front of the cache.
     'via|forwarded|x-forwarded-(?:for|host|port|proto)|x-real-ip',
+    SOURCE_MARK,
     // Ids of requests and traces. The hub's client sends X-Amzn-Trace-Id.
     'x-(?:request|correlation|amzn-trace)-id|traceparent|tracestate|baggage|sentry-trace|uber-trace-id|x-cloud-trace-context',
     // Ids that CI systems and build scripts add.

@@ -138,12 +138,13 @@ export class Cache {
   }
 
   /** Errors: cache-refused, request-refused. */
-  async #targetOf({ method = '', url = '/', headers, socket }: IncomingMessage): Promise<CacheTarget> {
+  async #targetOf(request: IncomingMessage): Promise<CacheTarget> {
+    const { method = '', url = '/', headers, socket } = request
     const { upstreams, isLoopback, isOwnUser } = this.#options
     const { host = 'localhost', origin, 'sec-fetch-site': site = 'none', 'cdn-loop': loop = '' } = headers
     if (origin !== undefined || site.endsWith('site') || (isLoopback && url.startsWith('/') && !isLoopbackHost(host)))
       throw fail('request-refused', { reason: 'it comes from a web page, or its Host header is not a loopback address' })
-    const isOtherUser = isLoopback && upstreams.some(hasToken) && !(await isOwnUser(socket))
+    const isOtherUser = isLoopback && upstreams.some(hasToken) && !(await isOwnUser(request))
     const target = readTarget(upstreams, { target: url, host, ownPort: socket.localPort, isOtherUser })
     if (loop.includes(this.#client.mark)) throw refused(target.url, "the agent's own request came back to it; check its proxy variables")
     requireDownload(method, target)

@@ -7,7 +7,7 @@
  * checked here too, before its last piece goes out.
  */
 import { hash } from 'node:crypto'
-import type { Socket } from 'node:net'
+import type { IncomingMessage } from 'node:http'
 import { FailureLog } from '../../base/serving/failure-log.ts'
 import { asPolycastError, fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
 import { remember } from '../../base/remember.ts'
@@ -46,7 +46,7 @@ export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
   readonly freeBytes: () => Promise<number>
   readonly seeds: SeedClient
   /** Whether a client runs as root or as the agent's user. */
-  readonly isOwnUser: (socket: Socket) => Promise<boolean>
+  readonly isOwnUser: (request: IncomingMessage) => Promise<boolean>
   /** For other users an upstream must prove the digests that it names. A secured cluster locks its blobs, and an insecure one is open. */
   readonly provesDigests: boolean
 }
@@ -165,7 +165,7 @@ export class LargeFiles {
     const { provesDigests, isOwnUser, clock } = this.#parts
     const { request, target, left } = exchange
     const isBelieved = target.url.protocol === 'https:' && file.isNamedElsewhere !== true && (!isHeld || file.stale !== undefined)
-    if (!provesDigests || file.version !== undefined || isBelieved || (await isOwnUser(request.socket))) return blob
+    if (!provesDigests || file.version !== undefined || isBelieved || (await isOwnUser(request))) return blob
     const read = async (offset: number, length: number): Promise<Uint8Array> =>
       (await readUpTo(blob.read(offset, offset + length, left))).subarray(0, length)
     const keys = Promise.all([this.#keyOf(exchange, file, left), keyOfBytes(read, file.digest, file.totalBytes)])

@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream'
 import type { SecureContext } from 'node:tls'
 import { formatAddress } from '../../base/addresses.ts'
 import { dial, dialHost } from '../../base/network/dial.ts'
+import { SOURCE_MARK } from '../../base/rights/source-mark.ts'
 import { unlessAborted } from '../../base/waiting.ts'
 import { allowedAddresses, allowForMembers, refuseBeforeProxy, refuseLiteral, type AllowAddress } from './address-filter.ts'
 import { ofProxy, toldFailure, TransientError } from './network-failure.ts'
@@ -174,7 +175,15 @@ export function requestHead(
   return {
     // A proxy gets the whole URL (RFC 9112 §3.2.2). Inside a tunnel only the source reads the request.
     path: proxy === undefined ? `${url.pathname}${url.search}` : `${url.origin}${url.pathname}${url.search}`,
-    headers: { host: url.host, 'user-agent': 'polycast', accept: '*/*', 'accept-encoding': 'identity', ...own, ...authorizationFor(proxy) },
+    headers: {
+      host: url.host,
+      'user-agent': 'polycast',
+      accept: '*/*',
+      'accept-encoding': 'identity',
+      ...own,
+      ...authorizationFor(proxy),
+      [SOURCE_MARK]: '1',
+    },
   }
 }
 

@@ -2,10 +2,11 @@
  * Tells the machine's own engines from guests (docs/specs/12-images.md §4). Anybody can connect to the mirror's port, so the kernel is
  * asked who has.
  */
-import type { Socket } from 'node:net'
+import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { SETTINGS_ENGINES, usersFileOf } from '../../../../core/lib/mirror/registry-settings.ts'
 import { findMembers } from '../../../../outputs/disk/accounts.ts'
+import { SOURCE_MARK } from '../../../base/rights/source-mark.ts'
 import { hasOwnRights, peerUserOf } from '../../../base/serving/peer-user.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { WatchedFiles } from '../settings/watched-files.ts'
@@ -27,7 +28,8 @@ export class MirrorCallers {
   }
 
   /** Everybody is a guest except root, the agent's user, the members of its group, and the users that `image setup` has named. */
-  async isGuest(socket: Socket): Promise<boolean> {
+  async isGuest({ socket, headers }: IncomingMessage): Promise<boolean> {
+    if (SOURCE_MARK in headers) return true
     if (await hasOwnRights(socket)) return false
     const uid = await peerUserOf(socket)
     return uid === undefined || !(this.#isNamed(uid) || (await this.#groupMembers()).includes(uid))

@@ -101,7 +101,7 @@ export class Mirror {
       const namespace = URL.parse(target, 'http://mirror.invalid')?.searchParams.get('ns') ?? ''
       if ('repository' in asked && registryHost(namespace) === asked.repository.host) response.setHeader('oci-namespace', namespace)
       kind = asked.kind
-      const isGuest = asked.kind === 'ping' || (await this.#options.callers.isGuest(request.socket))
+      const isGuest = asked.kind === 'ping' || (await this.#options.callers.isGuest(request))
       const sent = sentAnswer(this.#options, asked, isGuest)
       const routed = sent === undefined ? this.#routed(asked, request, isGuest) : asked
       if (routed.kind !== 'ping' && sent === undefined) {
