@@ -27,7 +27,8 @@ test('a machine with podman and both versions of the image', async (t) => {
 
 async function runAndRemoveImage(t: TestContext, host: EngineHost): Promise<void> {
   const cluster = await Cluster.open(t)
-  const source = await cluster.start('s', { launcher: ['nsenter', `--net=${host.at('/proc/1/ns/net')}`] })
+  // The container runs as another user, whom an unsecured agent admits only with this option.
+  const source = await cluster.start('s', { flags: ['--insecure'], launcher: ['nsenter', `--net=${host.at('/proc/1/ns/net')}`] })
   const flags = [
     '--name=m',
     '--network=host',
