@@ -1,5 +1,5 @@
 /**
- * Keeps from a limited token all figures that depend on the contents of others (docs/specs/14-access.md §7). The bytes that a machine has
+ * Keeps from a limited token all figures that depend on the contents of others (docs/specs/14-access.md §8). The bytes that a machine has
  * fetched tell which chunks it had already, and so would confirm a guess at a secret.
  */
 import { fail } from '../../base/errors.ts'

@@ -1,5 +1,5 @@
 /**
- * Lets a member prove to another that its API was shown an access token (docs/specs/14-access.md §7).
+ * Lets a member prove to another that its API was shown an access token (docs/specs/14-access.md §8).
  *
  *     proof = certificate "." signature          each in base64url: DER, and ECDSA with SHA-256 over ["polycast token shown 1",MEMBER]
  *

@@ -1,5 +1,5 @@
 /**
- * Decides who sees which orders in a secured cluster (docs/specs/14-access.md §7). The node that answers applies these rules, by the
+ * Decides who sees which orders in a secured cluster (docs/specs/14-access.md §8). The node that answers applies these rules, by the
  * caller's certificate and by the token that the caller proves.
  *
  *     viewer                          deliveries                                  releases
