@@ -197,7 +197,7 @@ test('a get with a waiting client writes nothing after a restart, until it is re
   const ledger = (): string => readFileSync(join(bed.node('n1').disk.directory, 'catalog'), 'utf8')
   for (const id of ['attended', 'joined'] as const) {
     bed.cluster.pieceGate = (_node, piece) => (piece === 4 ? new Promise(() => undefined) : Promise.resolve())
-    const order = { source: `${URL_A}?${id}`, output: `${output}-${id}`, id }
+    const order = { source: `${URL_A}.${id}`, output: `${output}-${id}`, id }
     bed.cluster.source(order.source, bytes[id])
     const get = bed.of('n1').get(order, 0, true)
     if (id === 'joined') assert.equal(bed.of('n1').get(order), get)
@@ -212,7 +212,7 @@ test('a get with a waiting client writes nothing after a restart, until it is re
   assert.equal(ended?.info().state, 'failed')
   assert.equal(ended.info().error?.code, 'shutting-down')
   await assert.rejects(readFile(`${output}-attended`))
-  const again = bed.of('n1').get({ source: `${URL_A}?attended`, output: `${output}-attended`, id: 'attended' }, 0, true)
+  const again = bed.of('n1').get({ source: `${URL_A}.attended`, output: `${output}-attended`, id: 'attended' }, 0, true)
   await again.done
   assert.deepEqual(await readFile(`${output}-attended`), bytes.attended)
 })

@@ -29,6 +29,7 @@ import { atCommit } from '../hub.ts'
 import { isIndex } from '../indexes.ts'
 import type { LargeFile } from '../large-files.ts'
 import { headersAt, withAnswer, type UpstreamAnswer } from '../upstream-client.ts'
+import { hasToken } from '../upstream.ts'
 import type { AnswerReplicas } from './answer-replicas.ts'
 import { MAX_BODY_BYTES, type AgedAnswer, type AnswerFacts } from './answer-store.ts'
 
@@ -125,7 +126,7 @@ export class StandIns {
     const owner = await this.#naming.hashOf(ownerOf(exchange), url.origin)
     const key = hash('sha256', JSON.stringify(['polycast answer 1', method, url.href, typesOf(exchange), owner]))
     // A secret under an unknown name still opens the answer to nobody else, because the query is part of the key.
-    return { key, isPrivate: owner !== '' || mayHaveSecret(url) }
+    return { key, isPrivate: owner !== '' || mayHaveSecret(url) || hasToken(exchange.target.upstream) }
   }
 
   async #keep(slot: Slot, facts: Omit<AnswerFacts, 'isPrivate'>): Promise<void> {
