@@ -7,11 +7,8 @@ import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { CALL_RIGHTS } from '#src/agent/base/rights/call-rights.js'
-import { readMaterial } from '#src/agent/base/certificates/read-material.js'
 import { asPolycastError } from '#src/agent/base/errors.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
-import { LinkCalls } from '#src/agent/transfer/data-plane/links/link-calls.js'
-import { LinksNode } from '#src/agent/transfer/data-plane/testing/links-node.js'
 import {
   Cluster,
   hashOf,
@@ -27,6 +24,7 @@ import {
 } from '../testing/cluster.ts'
 import { problemsIn } from '../testing/doctor-problems.ts'
 import { askMirror, get } from '../testing/mirror-client.ts'
+import { thiefOf } from '../testing/stolen-certificate.ts'
 
 const HANDLERS = [
   '--event-handler',
@@ -52,12 +50,9 @@ async function namesAt(agent: Agent): Promise<string> {
 }
 
 /** Dials a member with another one's certificate. The function returns the answer to a call, or the code of its error. */
-async function thiefOf(t: TestContext, victim: Agent, at: Agent): Promise<(method: string, params: unknown) => Promise<unknown>> {
-  const node = await LinksNode.open(t, victim.name, undefined, undefined, 'thief', await readMaterial(victim.dataDirectory))
-  const calls = new LinkCalls(victim.name, async () => null)
-  node.onCall = (...frame) => calls.receive(...frame)
-  const link = await node.links.dial(at.swarm, at.name)
-  return (method, params) => calls.call(link, method, params, t.signal).catch((error: unknown) => asPolycastError(error).code)
+async function codesOf(t: TestContext, victim: Agent, at: Agent): Promise<(method: string, params: unknown) => Promise<unknown>> {
+  const call = await thiefOf(t, victim, at)
+  return (method, params) => call(method, params).catch((error: unknown) => asPolycastError(error).code)
 }
 
 test('limited members only receive', async (all) => {
@@ -205,7 +200,7 @@ test('limited members only receive', async (all) => {
   await b1.end('SIGTERM')
 
   await all.test('a stolen certificate makes only the calls of the table, directly or through a seed', async (t) => {
-    const [atSeed, atPlain] = await Promise.all([thiefOf(t, b1, hq), thiefOf(t, b1, plain)])
+    const [atSeed, atPlain] = await Promise.all([codesOf(t, b1, hq), codesOf(t, b1, plain)])
     const from = { name: 'hq', address: hq.swarm, hasSeedRole: true }
     const ways = [atSeed, atPlain, (method: string) => atSeed('link.forward', { member: 'plain', method, timeoutMs: 60_000, from })]
     for (const [method, part] of [...Object.entries(CALL_RIGHTS), ['of.a.later.version', 'neither'] as const]) {
@@ -218,7 +213,7 @@ test('limited members only receive', async (all) => {
 
   await all.test("a stolen certificate gets no URL, nobody else's content and no other topic", async (t) => {
     const [url, before] = [`${site}/page`, requests]
-    const call = await thiefOf(t, b1, hq)
+    const call = await codesOf(t, b1, hq)
     assert.deepEqual([await call('content.open', { url }), requests], ['member-limited', before])
     await hq.get(url, { output: hq.received('page') })
     const opened = await Promise.all(

@@ -12,20 +12,8 @@ import { RpcClient } from '#src/agent/cluster/serf-rpc/testing/rpc-client.js'
 import { BARE } from '#src/agent/cluster/gossip/examination/stream-ping.js'
 import { encodePacketMessage } from '#src/core/gossip/codec/memberlist-codec.js'
 import { composeStream } from '#src/core/gossip/codec/memberlist-stream.js'
+import { AS_ROOT, asNobody } from '../testing/another-user.ts'
 import { Cluster, runCli, until } from '../testing/cluster.ts'
-
-const NOBODY = 65_534
-const AS_ROOT = { skip: (process.platform !== 'linux' || process.getuid?.() !== 0) && 'NOT RUN: it needs root on Linux' }
-
-/** The kernel gives a socket the user that its process had when it was made. */
-async function asNobody<T>(work: () => Promise<T>): Promise<T> {
-  process.seteuid!(NOBODY)
-  try {
-    return await work()
-  } finally {
-    process.seteuid!(0)
-  }
-}
 
 function placeOf(address: string): { host: string; port: number } {
   const [host = '', port] = address.split(':')
