@@ -1,9 +1,10 @@
 /** Real agents of the last release in a secured cluster with agents of this version, as during an upgrade. */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { Cluster, PATIENT } from '../testing/cluster.ts'
+import { Cluster, nextAddress, PATIENT, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { programOf, skipWithout, VERSION_0_6 } from './testing/released-programs.ts'
 import { upgradeInPlace } from './testing/upgrade-in-place.ts'
@@ -63,3 +64,36 @@ test(
     }
   },
 )
+
+test('a secured cluster of 0.6.0 upgrades a machine at a time, and its limited member stays limited', { skip }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const [main, address] = [programOf(VERSION_0_6), nextAddress()]
+  const runOld = (name: string, ...args: string[]): string =>
+    execFileSync(process.execPath, [main, ...args, '--name', name, '--data', path.join(cluster.directory, `data-${name}`)], {
+      stdio: 'pipe',
+    }).toString()
+  const ok = async (agent: Agent, ...args: string[]): Promise<string> => {
+    const { code, stdout, stderr } = await agent.cli(...args)
+    assert.equal(code, 0, `${args.join(' ')}: ${stdout}${stderr}`)
+    return stdout
+  }
+  const tokenIn = (text: string): string => /pc1\.\S+/.exec(text)![0]
+  const flags = ['--event-handler', 'user=true']
+  const fullToken = tokenIn(runOld('hq', 'init', '--address', address))
+  const hq = await cluster.start('hq', { main, address, flags })
+  runOld('web', 'join', hq.swarm, '--token', fullToken)
+  runOld('till', 'join', hq.swarm, '--token', tokenIn(await ok(hq, 'token', 'create', '--limited', '--tag', 'role=till')))
+  const [web, till] = await Promise.all([cluster.start('web', { main, flags }), cluster.start('till', { main, flags })])
+
+  for (const [step, upgraded] of [undefined, hq, web, till].entries()) {
+    await upgraded?.upgrade()
+    await until('all are back', async () => (await hq.members()).filter(({ status }) => status === 'alive').length === 3)
+    await cluster.file('app/version', Buffer.from(String(step)))
+    await ok(hq, 'send', path.join(cluster.directory, 'app'), '--to', 'name=web,name=till', '--dest', 'app', '--release', ...PATIENT)
+    for (const agent of [web, till]) assert.equal(readFileSync(agent.received('app/current/version'), 'utf8'), String(step))
+    await ok(hq, 'event', 'deployed', '--to', 'name=web,name=till', '--report', ...PATIENT)
+  }
+  await ok(hq, 'undo', 'app')
+  assert.equal(readFileSync(till.received('app/current/version'), 'utf8'), '2')
+  assert.match(await ok(hq, 'members'), /^till .* limited +role=till$/m)
+})
