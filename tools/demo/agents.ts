@@ -5,6 +5,7 @@
  * that takes too long.
  */
 import { spawn, type ChildProcess } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 
@@ -17,6 +18,8 @@ export interface Agent {
   readonly gossip: string
   /** URL of its API. */
   readonly http: string
+  /** The API asks a caller in another network namespace for it. */
+  readonly token: string
   readonly pid: number
 }
 
@@ -84,7 +87,8 @@ export class Agents {
         if (found === undefined || isReady) return
         isReady = true
         clearTimeout(limit)
-        resolve({ name, gossip: found['gossip'] ?? '', http: found['http'] ?? '', pid: child.pid ?? 0 })
+        const token = readFileSync(path.join(data, 'api-token'), 'utf8').trim()
+        resolve({ name, gossip: found['gossip'] ?? '', http: found['http'] ?? '', token, pid: child.pid ?? 0 })
       })
     })
   }
@@ -108,8 +112,9 @@ export async function mostLanes(agents: readonly Agent[], work: Promise<unknown>
   return most
 }
 
-async function lanesOf({ name, http }: Agent): Promise<number> {
-  const count = /^polycast_lanes (\d+)$/m.exec(await (await fetch(`${http}/metrics`)).text())?.[1]
+async function lanesOf({ name, http, token }: Agent): Promise<number> {
+  const answer = await fetch(`${http}/metrics`, { headers: { authorization: `Bearer ${token}` } })
+  const count = /^polycast_lanes (\d+)$/m.exec(await answer.text())?.[1]
   if (count === undefined) throw new Error(`the metrics of ${name} have no polycast_lanes.`)
   return Number(count)
 }
