@@ -57,7 +57,7 @@ test('the newcomers of a group take recycled names and addresses with one token,
   const gossipKeys = trustFile(seed, 'gossip-keys')
 
   const refusal = await run(1, 'tags', '--set', 'role=db')
-  assert.match(refusal.stderr, /The tag role was set by the token/)
+  assert.match(refusal.stderr, /The tag role was set by a join token/)
 
   let spare = SIZE + 1
   for (let round = 0; round < REPLACEMENTS; round++) {

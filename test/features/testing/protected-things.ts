@@ -3,7 +3,7 @@
  * `../rights.test.ts` has each actor try all things that are not its job. docs/reference/threats.md says the same for operators.
  */
 
-export const ACTORS = {
+const ACTORS = {
   stranger: 'a machine of another cluster, with no token of this one',
   localUser: 'another user of a machine, without a token',
   member: 'a full member that no order names: its operator, or a thief with its certificate',
@@ -20,7 +20,7 @@ export type Actor = keyof typeof ACTORS
 /** The secrets that `planted-cluster.ts` plants. */
 export type Secret = 'order' | 'bytes' | 'message' | 'gossipKey' | 'credentials'
 
-export interface Thing {
+interface Thing {
   readonly thing: string
   readonly jobOf: readonly Actor[]
   readonly secret?: Secret
