@@ -30,7 +30,7 @@ export interface PlantedCluster {
   /** The targets of the sent image at a mirror. */
   readonly imageTargets: readonly string[]
   /** All that an actor must not change. */
-  state(): Promise<unknown>
+  readonly state: () => Promise<unknown>
 }
 
 async function ok(agent: Agent, ...args: string[]): Promise<string> {
