@@ -125,13 +125,14 @@ async function tryCalls(t: TestContext, planted: PlantedCluster, actor: Actor, v
     const call = await thiefOf(t, victim, at)
     for (const name of THINGS.flatMap(({ jobOf, calls = [] }) => (jobOf.includes(actor) ? [] : calls))) {
       const schema = (declared.get(name) ?? (ORDERING.includes(name) ? declared.get('delivery.offer') : undefined))?.params
-      const params = schema && sampleOf(schema, { ...planted.hints, ...(ORDERING.includes(name) && { id: ['new'] }) })
-      const [answer, code] = await call(name, params ?? unexported[name]).then(
+      const sample = schema && sampleOf(schema, { ...planted.hints, ...(ORDERING.includes(name) && { id: ['new'] }) })
+      const params = sample ?? unexported[name] ?? null
+      const [answer, code] = await call(name, params).then(
         (result) => [JSON.stringify(result ?? null), undefined],
         (error: unknown) => [asPolycastError(error).message, asPolycastError(error).code],
       )
       const what = `${name} at ${at.name}`
-      tries.push({ what, asked: JSON.stringify(params ?? unexported[name]), answer: answer!, code })
+      tries.push({ what, asked: JSON.stringify(params), answer: answer!, code })
       // The pass of a ticket opens a content's swarm.
       if (MALFORMED.test(code ?? '') || answer!.includes('"pass"')) faults.push(`${what} is not refused: ${answer}`)
     }
