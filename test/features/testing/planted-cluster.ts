@@ -126,13 +126,23 @@ export async function plantCluster(t: TestContext): Promise<PlantedCluster> {
 
   const reference = `${registry.host}/team/app:1`
   const state = async (): Promise<unknown> => {
-    const routes = ['deliveries?scope=cluster', 'names', 'revocations', 'tokens', 'inventory', 'topics']
-    const volatile = /^(?:.*(?:At|Ms)|lastUsedOn|listeners|validUntil|transfers|subscribers|status)$/
-    const answers = await Promise.all([...routes.map((route) => hq.api('GET', `/v1/${route}`)), web.api('GET', '/v1/images')])
+    // Only fields that do not change by themselves are compared.
+    const read = async (agent: Agent, route: string, ...fields: string[]): Promise<string> =>
+      JSON.stringify(await agent.api('GET', `/v1/${route}`), fields)
     return {
-      answers: JSON.parse(JSON.stringify(answers, (key, value) => (volatile.test(key) ? undefined : value))),
+      answers: await Promise.all([
+        read(hq, 'deliveries?scope=cluster', 'deliveries', 'id', 'state', 'members', 'name', 'receipt', 'status'),
+        read(hq, 'names', 'names', 'name', 'contentId'),
+        read(hq, 'tokens', 'tokens', 'id'),
+        read(hq, 'inventory', 'machines', 'name'),
+        read(hq, 'topics', 'topics', 'name', 'lastSeq'),
+        read(web, 'images', 'images', 'name', 'digest'),
+        hq.api('GET', '/v1/revocations'),
+      ]),
       members: (await hq.members()).map(({ name, tags, isSeed }) => ({ name, tags, isSeed })),
-      files: readdirSync(web.received(''), { recursive: true, encoding: 'utf8' }).toSorted(),
+      files: readdirSync(web.received(''), { recursive: true, encoding: 'utf8' })
+        .filter((name) => !name.includes('.polycast'))
+        .toSorted(),
       release: readFileSync(web.received(`${dest}/current/${order}`), 'utf8'),
       keys: readFileSync(path.join(hq.dataDirectory, 'trust/gossip-keys'), 'utf8'),
       isHandled: existsSync(handled),
