@@ -71,6 +71,7 @@ const HOST = {
 /** Options that others depend on. */
 const BESIDE: Record<string, Record<string, string>> = {
   'cache-via-seeds': { POLYCAST_CACHE: 'pypi=https://a.example,npm=https://b.example' },
+  'play-bind': { POLYCAST_PLAY_STREAMS: '*' },
 }
 
 /** The commands whose state before any parsing has been saved. */
