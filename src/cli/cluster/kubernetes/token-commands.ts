@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Context } from '../../client/context.ts'
 import { readSecret } from './kubernetes-api.ts'
 import { complain, mustBeInPod, say } from './pod-command.ts'
-import { claimFounding, TokenKeeper } from './token-secrets.ts'
+import { claimFounding, TokenRenewer } from './token-secrets.ts'
 
 const TURN_MS = 60_000
 /** The pause after a failure. The first turns fail until the seed's agent has started. */
@@ -28,7 +28,7 @@ export async function keepTokens(context: Context, names: { readonly seeds: stri
   ])
   const { api, interrupted: signal } = context
   const issuer = new Issuer(await findDataDirectory({ flags: {}, environment: process.env }))
-  const keeper = new TokenKeeper({
+  const renewer = new TokenRenewer({
     authorities: async () => (await issuer.authorities()).map(authorityHash),
     tokens: async () => (await api.json('GET /v1/tokens')).tokens,
     async create(body) {
@@ -38,7 +38,7 @@ export async function keepTokens(context: Context, names: { readonly seeds: stri
   })
   const turn = async (): Promise<number> => {
     const secrets = { seed: await readSecret(names.seeds, signal), node: await readSecret(names.nodes, signal) }
-    for (const name of await keeper.refresh(secrets, Date.now())) say(`the secret ${name} has a new token`)
+    for (const name of await renewer.refresh(secrets, Date.now())) say(`the secret ${name} has a new token`)
     return TURN_MS
   }
   while (!signal.aborted) {

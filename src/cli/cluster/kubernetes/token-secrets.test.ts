@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { claimFounding, TokenKeeper, type Secret, type SecretData } from './token-secrets.ts'
+import { claimFounding, TokenRenewer, type Secret, type SecretData } from './token-secrets.ts'
 
 const DAY_MS = 86_400_000
 
@@ -28,7 +28,7 @@ function secrets() {
 
 function clusterOf(authority: string) {
   const state = { authority, now: 0, made: 0, tokens: [] as { id: string; expiresAt: number }[] }
-  const keeper = new TokenKeeper({
+  const renewer = new TokenRenewer({
     authorities: async () => [state.authority],
     tokens: async () => state.tokens,
     async create({ role, group, lifetimeMs }) {
@@ -37,7 +37,7 @@ function clusterOf(authority: string) {
       return { id, token: `${role} of ${group} in ${state.authority}`, authority: state.authority }
     },
   })
-  return { state, refresh: (read: Record<'seed' | 'node', Secret>) => keeper.refresh(read, state.now) }
+  return { state, refresh: (read: Record<'seed' | 'node', Secret>) => renewer.refresh(read, state.now) }
 }
 
 test('only one seed may create the cluster, and none once there is a token', async () => {

@@ -36,7 +36,7 @@ export async function claimFounding(secret: Secret, name: string): Promise<boole
   return token === undefined && (founder ?? name) === name
 }
 
-export class TokenKeeper {
+export class TokenRenewer {
   readonly #seed: Seed
   /** Every authority that the seed has trusted. A rotation may end one between two looks, and its token is still this cluster's. */
   readonly #authorities = new Set<string>()

@@ -226,7 +226,7 @@ export class ClusterDeliveries {
   }
 }
 
-/** The refusal of an order whose id belongs to a delivery that its giver may not see. */
+/** The refusal of an order whose id belongs to a delivery that its sender may not see. */
 export function idTaken(id: string): Error {
   return fail('bad-request', { reason: `the id ${id} belongs to another delivery` })
 }
