@@ -80,13 +80,14 @@ export class AgentTrust {
       node: { calls },
       onSeedRole,
     } = parts
-    const [{ CertificateRenewer }, { serveReachTrials }, { serveClock }] = await Promise.all([
+    const [{ CertificateRenewer }, { serveReachTrials }, { serveClock, lacksClock }] = await Promise.all([
       import('./security/trust/certificate-renewer.ts'),
       import('./security/trust/reach-trial.ts'),
       import('./security/trust/member-clocks.ts'),
     ])
     serveReachTrials(calls, gossip, dataPlane)
     access.events.askTime = serveClock(calls, systemClock)
+    access.events.askIsOld = (name) => lacksClock(calls, name)
     calls.handleOnceLoaded(['seed.steer'], async () => {
       const { serveSteering } = await import('./security/trust/steering.ts')
       serveSteering({ gossip, calls, clock: systemClock }, () => renewer.issuer.material())

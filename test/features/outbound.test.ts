@@ -157,7 +157,13 @@ test('outbound members are full members', async (all) => {
     await until('b1 knows both seeds', async () =>
       (await readFile(path.join(b1.dataDirectory, 'trust/seeds'), 'utf8')).includes(s1.address),
     )
+    // The query is lost in the frozen seed, and is sent again through the other one.
+    s2.signal('SIGSTOP')
+    const query = { name: 'who', to: 'name=plain', timeoutMs: 120_000 }
+    const asked = b1.api<{ members: unknown }>('POST', '/v1/queries?reply=end', query)
+    await b1.cli('members')
     await s2.end('SIGKILL')
+    assert.deepEqual((await asked).members, [{ name: 'plain', outcome: 'answered' }])
     const delivery = await plain.send(await cluster.file('after', Buffer.from('x')), { selector: 'name=b1', dest: 'after' })
     assert.equal(receiptOf(delivery, 'b1').status, 'done', JSON.stringify(delivery))
     assert.equal((await listed(plain, 'b1'))?.outbound?.seed, 's1')

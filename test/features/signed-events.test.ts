@@ -2,8 +2,11 @@
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
-import { test } from 'node:test'
-import { startSerfNode } from '#src/agent/cluster/gossip/node/serf-node.js'
+import { test, type TestContext } from 'node:test'
+import { GossipSockets } from '#src/agent/cluster/gossip/gossip-sockets.js'
+import { startSerfNode, type SerfNode } from '#src/agent/cluster/gossip/node/serf-node.js'
+import { decodeSerfMessage, encodeSerfMessage } from '#src/core/gossip/codec/serf-codec.js'
+import { isWireError } from '#src/core/wire/wire-error.js'
 import { Cluster, nextAddress, PATIENT, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
@@ -11,6 +14,21 @@ async function run(agent: Agent, code: number, ...args: string[]): Promise<strin
   const { code: ended, stdout, stderr } = await agent.cli(...args)
   assert.equal(ended, code, `${args.join(' ')}: ${stdout}${stderr}`)
   return stdout + stderr
+}
+
+/** Starts a Serf member that answers each query with "forged", first in the victim's name and then in its own. */
+function startForger(t: TestContext, keys: Uint8Array[], victim: string): Promise<SerfNode> {
+  const carryOut: GossipSockets['carryOut'] = Reflect.get(GossipSockets.prototype, 'carryOut')
+  t.mock.method(GossipSockets.prototype, 'carryOut', function (this: GossipSockets, output: Parameters<typeof carryOut>[0]) {
+    if (output.type !== 'send') return carryOut.call(this, output)
+    const forged = output.messages.flatMap((message) => {
+      const reply = message.type === 'user' ? decodeSerfMessage(message.bytes) : undefined
+      if (reply === undefined || isWireError(reply) || reply.type !== 'query-response') return []
+      return { type: 'user', bytes: encodeSerfMessage({ ...reply, from: victim }) } as const
+    })
+    carryOut.call(this, { ...output, messages: [...forged, ...output.messages] })
+  })
+  return startSerfNode({ name: 'forger', bind: nextAddress(), port: 0, keys, onQuery: ({ respond }) => respond(Buffer.from('forged')) })
 }
 
 test('only seeds and admin tokens run the handlers of others, and retire them', async (all) => {
@@ -31,6 +49,7 @@ test('only seeds and admin tokens run the handlers of others, and retire them', 
   const [web, open] = await Promise.all([start('web', [seed]), start('open', [seed], '--events-from', 'members')])
   await cluster.joined(seed, web, open)
   const admin = (await seed.cli('token', 'create', '--role', 'admin', '--name', 'ci')).stdout.trim()
+  const keys = [Buffer.from(readFileSync(path.join(open.dataDirectory, 'trust/gossip-keys'), 'utf8'), 'base64')]
   const withToken = ['--token-file', await cluster.file('admin', Buffer.from(admin))]
 
   await all.test('a plain member is refused, unless it has a token or means only itself', async () => {
@@ -69,7 +88,6 @@ test('only seeds and admin tokens run the handlers of others, and retire them', 
 
   await all.test('a Serf member gets the events of a seed, and its own run handlers only where members may send', async (t) => {
     const heard: string[] = []
-    const keys = [Buffer.from(readFileSync(path.join(open.dataDirectory, 'trust/gossip-keys'), 'utf8'), 'base64')]
     const serf = await startSerfNode({ name: 'serf', bind: nextAddress(), port: 0, keys, onEvent: ({ name }) => heard.push(name) })
     t.after(() => serf.close())
     await serf.join(seed.gossip)
@@ -80,6 +98,18 @@ test('only seeds and admin tokens run the handlers of others, and retire them', 
     await run(seed, 0, 'event', 'later', '--report', ...PATIENT)
     assert.ok(!callsAt('web').includes('unsigned::0'))
     await serf.leave()
+  })
+
+  await all.test("an answer in another member's name is dropped, and that of a Serf member counts", async (t) => {
+    const forger = await startForger(t, keys, 'web')
+    t.after(() => forger.close())
+    await forger.join(seed.gossip)
+    await until('the answers of the forger and of its victim have come', async () => {
+      const { stdout } = await seed.cli('query', 'who', '--timeout', '1s')
+      assert.doesNotMatch(stdout, /^web: forged$/m)
+      return /^forger: forged$/m.test(stdout) && /^web: asked by seed\.$/m.test(stdout)
+    })
+    await forger.leave()
   })
 
   await all.test('a plain member cannot forget another, but can leave', async () => {

@@ -38,17 +38,20 @@ import { CERTIFICATE_KEY, ofUsers, PublishedValues, requireUsers, VERSION_KEY } 
 import { ChainGossip } from './chain-gossip.ts'
 import { DOCTOR_QUERY } from './examination/doctor-query.ts'
 import { asMember, MemberCopies } from './gossip-member.ts'
-import { encodeOutcome, type HandlerOutcome } from './events/handler-outcome.ts'
+import { decodeOutcome, encodeOutcome, type HandlerOutcome } from './events/handler-outcome.ts'
 import { Joiner } from './joining/joiner.ts'
 import { changeKeys } from './key-changes.ts'
 import { EventGate, type Admission, type EventSignatures } from './events/event-gate.ts'
 import { queryFilters } from './events/query-filter.ts'
 import type { EventKey } from './handlers/event-filter.ts'
 import { LargeEvents, PAYLOAD_EVENT, RESERVED_PREFIX, type PayloadCarrier } from './events/large-events.ts'
+import { ReplyProofs } from './events/reply-proofs.ts'
+import { signedAgain, type OpenQuery } from './events/resent-queries.ts'
 import { ReportedEvents } from './events/reported-events.ts'
 import type {
   ArrivedEvent,
   ArrivedQuery,
+  ArrivedReply,
   FormerMember,
   GossipOwner,
   GossipWorkerEvent,
@@ -110,6 +113,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   inventory: { retire(name: string): Promise<void>; retireSelf(): Promise<boolean> } | undefined
   readonly #options: StartGossipOptions
   readonly #gate: EventGate | undefined
+  readonly #replyProofs: ReplyProofs | undefined
+  /** On an outbound member: its signed queries that are open, and the seed of its latest standing link. */
+  readonly #openQueries: Set<OpenQuery> = new Set()
+  #seed = ''
   readonly #members: Map<string, GossipMember> = new Map()
   readonly #copies: MemberCopies = new MemberCopies()
   readonly #memberEvents: Listeners<MemberEvent> = new Listeners()
@@ -166,6 +173,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       }),
     })
     this.#gate = options.signatures && new EventGate(options.signatures, name, options.log)
+    this.#replyProofs = options.signatures && new ReplyProofs(options.signatures)
     this.#reported = new ReportedEvents({
       hasHandler: (event) => this.hasHandler({ type: 'user', name: event }),
       clock: systemClock,
@@ -204,6 +212,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
 
   /** Passes an event of a standing link to the worker. A link that opens before gossip has started is closed. */
   tellStanding(input: StandingEvent): void {
+    if (input.type === 'standing-opened' && this.#options.worker.isOutbound === true) this.#seed = input.name
     if (this.#thread !== undefined) this.#thread.remote.tell('standing', input)
     else if (input.type === 'standing-opened') this.standing.call({ type: 'standing-close', link: input.link, reason: 'it is starting' })
   }
@@ -423,8 +432,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
 
   /** The address at which the answers to this node's queries arrive. An outbound member gets them through its seed. */
   get #replyTo(): string {
-    const self = this.#members.get(this.#options.worker.name)!
-    const { address, port } = this.#members.get(self.outbound?.seed ?? '') ?? self
+    const { address, port } = this.#members.get(this.#seed) ?? this.#members.get(this.#options.worker.name)!
     return `${address} ${port}`
   }
 
@@ -448,7 +456,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   async #queryArrived(arrived: ArrivedQuery): Promise<void> {
-    const { filters: _filters, proof: _proof, replyTo, ...query } = arrived
+    const { filters: _filters, proof: _proof, replyTo, serial, ...query } = arrived
+    if (serial !== undefined) this.#replyProofs?.noteQuery(query.id, arrived, serial)
+    const ackProof = this.#replyProofs?.sign(query.id, 'ack', new Uint8Array(0))
+    if (ackProof !== undefined) this.#thread?.remote.tell('acknowledge', query.id, ackProof)
     // Reporting the outcome fails only if the worker has ended. The sender then gets no answer.
     const explain = (outcome: HandlerOutcome): Promise<void> => this.explainOutcome(query.id, outcome).catch(() => undefined)
     const admit = async (): Promise<Admission> =>
@@ -488,16 +499,23 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     // The doctor's queries and Serf's own run no handler, so every member may send them.
     const isForHandlers = name !== DOCTOR_QUERY && (!name.startsWith(INTERNAL_PREFIX) || name.startsWith(OWN_PREFIX))
     if (isForHandlers) this.#checkSender(signer, filters)
-    const proof = isForHandlers
-      ? this.#gate?.sign({ name, payload, filters, from: this.self.name, replyTo: this.#replyTo }, signer)
-      : undefined
+    const signed = { name, payload, filters, from: this.self.name, replyTo: this.#replyTo }
+    const proof = isForHandlers ? this.#gate?.sign(signed, signer) : undefined
     const counts = { acks: 0, responses: 0 }
-    const count = (reply: QueryReply): void => {
-      if (reply.type === 'ack') counts.acks++
-      else if (reply.type === 'response') counts.responses++
-      onReply(reply)
+    const count = ({ type, from, payload: bytes }: ArrivedReply): void => {
+      if (type === 'outcome') {
+        const outcome = decodeOutcome(bytes)
+        return outcome && onReply({ type, from, outcome })
+      }
+      counts[type === 'ack' ? 'acks' : 'responses']++
+      onReply(type === 'ack' ? { type, from } : { type, from, payload: bytes })
     }
-    await this.#call('query', { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }, count, signal)
+    const filter = proof && this.#replyProofs?.filter(signed, (member) => this.#members.get(member)?.protocol, count)
+    const open = proof && { proof, signAgain: () => this.#gate!.sign({ ...signed, replyTo: this.#replyTo }, signer, proof) }
+    if (open !== undefined && this.#options.worker.isOutbound === true) this.#openQueries.add(open)
+    const query = { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }
+    await this.#call('query', query, filter?.take ?? count, signal).finally(() => open && this.#openQueries.delete(open))
+    await filter?.settled()
     return counts
   }
 
@@ -511,11 +529,12 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   }
 
   respond(id: number, payload: Uint8Array): Promise<void> {
-    return this.#call('respond', id, payload, false)
+    return this.#call('respond', id, payload, false, this.#replyProofs?.sign(id, 'response', payload))
   }
 
   explainOutcome(id: number, outcome: HandlerOutcome): Promise<void> {
-    return this.#call('respond', id, encodeOutcome(outcome), true)
+    const payload = encodeOutcome(outcome)
+    return this.#call('respond', id, payload, true, this.#replyProofs?.sign(id, 'outcome', payload))
   }
 
   async keys(operation: 'install' | 'use' | 'remove' | 'list', key?: Uint8Array): Promise<KeyReport> {
@@ -617,6 +636,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         return this.#memberChanged(message.event)
       case 'recalled': {
         const member = this.#copies.keep(message.member)
+        this.#replyProofs?.noteMember(member)
         this.#members.set(member.name, member)
         return this.#changes.call(this.#asMember(member))
       }
@@ -639,6 +659,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         this.#linkProblem = message.problem
         return this.standing.call(message)
       case 'standing-send':
+        return this.standing.call({ ...message, bytes: signedAgain(message.bytes, this.#openQueries) })
       case 'standing-close':
       case 'standing-dial':
       case 'standing-retagged':
@@ -676,6 +697,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   #memberChanged(event: MemberEvent): void {
     const { change } = event
     const member = this.#copies.keep(event.member)
+    this.#replyProofs?.noteMember(member)
     if (change === 'reaped') {
       this.#members.delete(member.name)
       this.#versions.forget(member.name)

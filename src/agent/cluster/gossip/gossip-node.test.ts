@@ -7,9 +7,8 @@ import { resolveConfig } from '../../operations/config/resolve.ts'
 import { temporaryDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import { until } from '../../base/testing/test-time.ts'
 import { gossipSettings } from '../../operations/config/worker-settings.ts'
-import type { QueryReply } from './events/roll-call.ts'
 import { GossipNode } from './gossip-node.ts'
-import type { GossipReady, GossipWorkerEvent, OutgoingQuery } from './gossip-protocol.ts'
+import type { ArrivedReply, GossipReady, GossipWorkerEvent, OutgoingQuery } from './gossip-protocol.ts'
 
 interface TestNode extends GossipReady {
   readonly node: GossipNode
@@ -64,7 +63,7 @@ test('gossip nodes', async (t) => {
 
     await t.test('report the replies to a query until it is given up', async () => {
       const abort = new AbortController()
-      const replies: QueryReply[] = []
+      const replies: ArrivedReply[] = []
       const asking = a.node.query({ ...QUERY, filters: [{ type: 'nodes', nodes: ['b'] }] }, (reply) => replies.push(reply), abort.signal)
       b.node.respond((await b.seen('query')).query.id, Uint8Array.of(9), false)
       await until(() => replies.length === 2)

@@ -20,6 +20,7 @@ import { GOSSIP_PROFILES } from '../../../core/gossip/swim/profile.ts'
 import { CLASSIC_SERF_TIMES, SERF_TIMES } from '../../../core/gossip/serf/serf-profile.ts'
 import type { SerfMember } from '../../../core/gossip/serf/serf-types.ts'
 import { QUERY_FLAGS, type Coordinate } from '../../../core/gossip/codec/serf-messages.ts'
+import { serialOf } from '../../../core/gossip/serf/queries.ts'
 import { readSnapshot } from '../../../core/gossip/serf/snapshot.ts'
 import type { Verdict } from '../../../core/gossip/swim/verdict.ts'
 import { assert } from '../../../core/lib/assert.ts'
@@ -29,12 +30,10 @@ import { onAbort } from '../../base/waiting.ts'
 import { fail } from '../../base/errors.ts'
 import { explainError, fromErrno } from '../../base/errno.ts'
 import { OwnAddress, sourceTowards } from '../../base/network/own-address.ts'
-import type { QueryReply } from './events/roll-call.ts'
 import { Doctor, type AnsweredQuery } from './examination/examiner.ts'
 import { DOCTOR_QUERY } from './examination/doctor-query.ts'
 import { GossipClock } from '../../base/time/gossip-clock.ts'
 import { GossipSockets, encryptionOf } from './gossip-sockets.ts'
-import { decodeOutcome } from './events/handler-outcome.ts'
 import type { Discovery } from '../../transfer/multicast/discovery/discovery.ts'
 import { startDiscovery } from '../../transfer/multicast/discovery/start-discovery.ts'
 import { ipBytes, ipText } from '../../base/ip-bytes.ts'
@@ -49,6 +48,7 @@ import { givenIn, isOfCluster, nextGeneration, SnapshotFile, type ClusterMark } 
 import { withMulticast } from './examination/doctor-report.ts'
 import { ReachService } from '../../transfer/multicast/reach/reach-service.ts'
 import type {
+  ArrivedReply,
   FormerMember,
   GossipReady,
   GossipWorkerEvent,
@@ -88,7 +88,7 @@ export class GossipNode {
   #driver: MachineDriver<GossipInput, GossipOutput, GossipMachine> | undefined
   readonly #joins: Joins
   readonly #reports: Map<number, (report: EventReport) => void> = new Map()
-  readonly #queries: Map<number, { readonly onReply: (reply: QueryReply) => void; readonly end: () => void }> = new Map()
+  readonly #queries: Map<number, { readonly onReply: (reply: ArrivedReply) => void; readonly end: () => void }> = new Map()
   readonly #departures: (() => void)[] = []
   #nextEvent = 1
   #nextQuery = 1
@@ -197,6 +197,7 @@ export class GossipNode {
         wallClockMs: Date.now() < EARLIEST_CLOCK_MS ? undefined : Date.now(),
         keyring: this.#keyring,
         areKeysManaged: this.#options.isSecured,
+        provesReplies: this.#options.isSecured,
         snapshot,
         isOutbound,
         isLimited,
@@ -425,20 +426,18 @@ export class GossipNode {
         const deadlineAt = this.#clock.toWall(output.deadlineAt)
         const wantsOutcome = (flags & QUERY_FLAGS.outcome) !== 0
         const signed = { filters, proof, replyTo: `${ipText(output.query.address)} ${output.query.port}` }
+        const serial = (flags & QUERY_FLAGS.proof) === 0 ? {} : { serial: serialOf(output.query) }
         return this.#outbox.post({
           type: 'query',
-          query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome, ...signed },
+          query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome, ...signed, ...serial },
         })
       }
       case 'query-ack':
-        return this.#queries.get(output.query)?.onReply({ type: 'ack', from: output.from })
+        return this.#queries.get(output.query)?.onReply({ ...output, type: 'ack', payload: new Uint8Array(0) })
       case 'query-response':
-        return this.#queries.get(output.query)?.onReply({ type: 'response', from: output.from, payload: output.payload })
-      case 'query-outcome': {
-        const outcome = decodeOutcome(output.payload)
-        if (outcome !== undefined) this.#queries.get(output.query)?.onReply({ type: 'outcome', from: output.from, outcome })
-        return
-      }
+        return this.#queries.get(output.query)?.onReply({ ...output, type: 'response' })
+      case 'query-outcome':
+        return this.#queries.get(output.query)?.onReply({ ...output, type: 'outcome' })
       case 'query-done':
         return this.#queries.get(output.query)?.end()
       case 'report': {
@@ -518,7 +517,7 @@ export class GossipNode {
     const answers = new Map<string, AnsweredQuery>()
     if (this.#options.isLimited === true) return answers
     const allAnswered = new AbortController()
-    const onReply = (reply: QueryReply): void => {
+    const onReply = (reply: ArrivedReply): void => {
       if (reply.type === 'response') answers.set(reply.from, { payload: reply.payload, at: this.#clock.now() })
       if (answers.size === nodes?.length) allAnswered.abort()
     }
@@ -625,7 +624,7 @@ export class GossipNode {
   }
 
   /** Sends a query and reports its replies. Resolves when the query's time is over or the signal aborts. */
-  async query(order: OutgoingQuery, onReply: (reply: QueryReply) => void, signal?: AbortSignal): Promise<void> {
+  async query(order: OutgoingQuery, onReply: (reply: ArrivedReply) => void, signal?: AbortSignal): Promise<void> {
     this.#requireCluster()
     const query = this.#nextQuery++
     let end = (): void => undefined
@@ -641,8 +640,12 @@ export class GossipNode {
     }
   }
 
-  respond(request: number, payload: Uint8Array, isOutcome: boolean): void {
-    this.#order({ type: 'respond', request, payload, isOutcome })
+  respond(request: number, payload: Uint8Array, isOutcome: boolean, proof?: Uint8Array): void {
+    this.#order({ type: 'respond', request, payload, isOutcome, proof })
+  }
+
+  acknowledge(request: number, proof: Uint8Array): void {
+    this.#order({ type: 'acknowledge', request, proof })
   }
 
   notice(bytes: Uint8Array): void {

@@ -5,6 +5,7 @@ import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
 import type { IncomingQuery, MemberEvent, StateChange, UserEventRecord } from './gossip.ts'
 import type { Query } from '../../../core/gossip/codec/serf-messages.ts'
+import type { ReplyProof } from '../../../core/gossip/serf/serf-types.ts'
 import type { GossipInput } from '../../../core/gossip/gossip-machine.ts'
 import type { GossipMember } from './gossip-schemas.ts'
 import type { StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
@@ -75,8 +76,16 @@ export type OutgoingQuery = Omit<Extract<GossipInput, { type: 'query' }>, 'type'
 /** An event as it has come. `isRepeat` is set if it has come before, with another proof or without one. */
 export type ArrivedEvent = UserEventRecord & { readonly proof?: Uint8Array | undefined; readonly isRepeat?: true | undefined }
 
-/** A query as it has come. `replyTo` is the address that its answers go to. */
-export type ArrivedQuery = IncomingQuery & Pick<Query, 'filters' | 'proof'> & { readonly replyTo: string }
+/** A query as it has come. `replyTo` is the address that its answers go to. It has a `serial` if its replies are to be signed. */
+export type ArrivedQuery = IncomingQuery & Pick<Query, 'filters' | 'proof'> & { readonly replyTo: string; readonly serial?: string }
+
+/** A reply as it has come. The payload of an acknowledgement is empty, and that of an outcome is still encoded. */
+export interface ArrivedReply {
+  readonly type: 'ack' | 'response' | 'outcome'
+  readonly from: string
+  readonly payload: Uint8Array
+  readonly proof?: ReplyProof | undefined
+}
 
 /** A member of the previous run, with its address. */
 export interface FormerMember {

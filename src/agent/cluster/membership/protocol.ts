@@ -64,6 +64,8 @@ const FEATURES = {
   'sticky-directories': 9,
   /** As a seed, it answers `inventory.retire`, and believes no other word that a machine has retired. */
   retirements: 9,
+  /** In a secured cluster it signs its replies to queries, so an unsigned reply in its name is forged. */
+  'signed-replies': 9,
 } as const
 
 /** An ability that older agents lack. */

@@ -8,7 +8,7 @@
  */
 import { createPrivateKey, randomBytes, sign, verify, X509Certificate, type KeyObject } from 'node:crypto'
 import { join } from 'node:path'
-import { toHex } from '../../../core/lib/bytes.ts'
+import { fromHex, toHex } from '../../../core/lib/bytes.ts'
 import { Reader } from '../../../core/wire/reader.ts'
 import { Writer } from '../../../core/wire/writer.ts'
 import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
@@ -42,7 +42,7 @@ interface Proof {
 }
 
 interface KnownSigner {
-  readonly certificate: X509Certificate
+  readonly key: KeyObject
   readonly identity: Identity
   readonly validUntil: number
 }
@@ -55,12 +55,14 @@ const NONCE_BYTES = 12
 const SIGNATURE_BYTES = 64
 const MAX_NAME_BYTES = 1024
 const MAX_CERTIFICATE_BYTES = 16_384
-/** The most signers, and the most clocks, that are cached. */
-const MAX_KNOWN = 1024
+/** The most signers, and the most clocks, that are cached. Every member signs its replies, so a large cluster has to fit. */
+const MAX_KNOWN = 16_384
 
 export class EventGuard {
   /** Asks a member for its wall clock, over a link that proves who answers. The agent sets this once it can make calls. */
   askTime: (member: string) => Promise<number | undefined> = async () => undefined
+  /** Asks over such a link whether a member's agent is too old to sign. It is false for a member that does not answer. */
+  askIsOld: (member: string) => Promise<boolean> = async () => false
   readonly #options: EventGuardOptions
   readonly #used: UsedProofs
   /** The certificates that have passed, by the bytes of their chains. Examining one takes far longer than checking a signature. */
@@ -89,12 +91,15 @@ export class EventGuard {
     return hasSeedRole(this.#material) || this.#options.takesFromMembers()
   }
 
-  /** Returns the proof for an event's text. It is signed by the token, or else by this node. */
-  sign(text: string, token?: Credential): Uint8Array {
+  /**
+   * Returns the proof for the text of an event or a reply. It is signed by the token, or else by this node. It has the nonce of the proof
+   * `replaced`, so that a receiver takes only one of the two.
+   */
+  sign(text: string, token?: Credential, replaced?: Uint8Array): Uint8Array {
     const { key: ownKey, certificate: pems } = this.#material
     this.#self ??= { key: createPrivateKey(ownKey), chain: pemsOf(pems).map((pem) => new X509Certificate(pem)) }
     const { key } = token ?? this.#self
-    const nonce = randomBytes(NONCE_BYTES)
+    const nonce = replaced === undefined ? randomBytes(NONCE_BYTES) : fromHex(readProof(replaced)!.nonce)!
     const head = { at: Math.floor(this.#options.now()), nonce: toHex(nonce), via: this.#name }
     const out = new Writer()
     out.varint(head.at)
@@ -114,6 +119,16 @@ export class EventGuard {
     return judgement.result === 'refused' && takesFromMembers ? { result: 'admitted', sender: undefined } : judgement
   }
 
+  /** Whether a member has signed a text, with a certificate that is good now. */
+  isSignedBy(member: string, text: string, bytes: Uint8Array): boolean {
+    const proof = readProof(bytes)
+    if (proof === undefined) return false
+    const signer = this.#signerOf({ ...proof, at: this.#options.now() })
+    if (typeof signer === 'string') return false
+    const { name, role } = signer.identity
+    return name === member && (role === 'node' || role === 'seed') && holds(proof, text, signer)
+  }
+
   close(): Promise<void> {
     return this.#used.close()
   }
@@ -129,8 +144,7 @@ export class EventGuard {
     const signer = this.#signerOf(proof)
     if (typeof signer === 'string') return refused(signer)
     const { name, role } = signer.identity
-    const key = { key: signer.certificate.publicKey, dsaEncoding: 'ieee-p1363' } as const
-    if (!verify('sha256', signedBytes(proof, text), key, proof.signature)) return refused('it is not what was signed')
+    if (!holds(proof, text, signer)) return refused('it is not what was signed')
     if (role !== 'seed' && role !== 'admin' && !(role === 'node' && (takesFromMembers || name === this.#name)))
       return refused(`${name} is neither a seed nor a token of the role admin`)
     if (!(await this.#isRecent(proof))) return refused(`it was not signed just now, by the clock of ${proof.via}`)
@@ -149,7 +163,7 @@ export class EventGuard {
     if (certificate === undefined) return 'its certificate cannot be read'
     const identity = (this.#peers ??= new PeerCheck(this.#material)).examine(certificate, at, bridges)
     if (identity instanceof Error) return identity.message
-    const signer = { certificate, identity, validUntil: Date.parse(certificate.validTo) }
+    const signer = { key: certificate.publicKey, identity, validUntil: Date.parse(certificate.validTo) }
     remember(this.#signers, key, signer, MAX_KNOWN)
     return signer
   }
@@ -166,6 +180,10 @@ export class EventGuard {
     const aheadMs = await clock.aheadMs
     return Math.abs(now() + aheadMs - at) <= MAX_AGE_MS
   }
+}
+
+function holds(proof: Proof, text: string, { key }: KnownSigner): boolean {
+  return verify('sha256', signedBytes(proof, text), { key, dsaEncoding: 'ieee-p1363' }, proof.signature)
 }
 
 function signedBytes({ at, nonce, via }: Pick<Proof, 'at' | 'nonce' | 'via'>, text: string): Buffer {

@@ -51,6 +51,8 @@ export const QUERY_FLAGS = {
   noBroadcast: 2,
   /** Polycast's own. In a query: a member that gives no answer reports the outcome. In a response: this is an outcome, not an answer. */
   outcome: 0x1_0000,
+  /** Polycast's own. In a query: replies are to be signed. In a response: the payload begins with a proof, as `lengthBytes`. */
+  proof: 0x2_0000,
 } as const
 
 export interface Query {

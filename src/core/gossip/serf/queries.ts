@@ -7,7 +7,9 @@
  * members, in case the direct path loses packets.
  */
 import { compileExpression } from './expression.ts'
-import { copyBytes, utf8Encode } from '../../lib/bytes.ts'
+import { copyBytes, toHex, utf8Encode } from '../../lib/bytes.ts'
+import { Reader } from '../../wire/reader.ts'
+import { Writer } from '../../wire/writer.ts'
 import { isEndpoint } from '../swim/endpoint.ts'
 import { MAX_NAME_BYTES } from '../codec/memberlist-codec.ts'
 import { encodeSerfMessage, MAX_FILTERS } from '../codec/serf-codec.ts'
@@ -15,13 +17,13 @@ import { QUERY_FLAGS, type Query, type QueryFilter, type QueryResponse, type Rel
 import { SeenRing } from './event-buffer.ts'
 import { isLamportTime } from './lamport.ts'
 import type { SerfState } from './serf-state.ts'
-import type { SerfInput } from './serf-types.ts'
+import type { ReplyProof, SerfInput } from './serf-types.ts'
 
 /** Callbacks for the replies to one of this member's queries. */
 export interface Gatherer {
-  ack(from: string): void
-  response(from: string, payload: Uint8Array): void
-  outcome?(from: string, payload: Uint8Array): void
+  ack(from: string, proof?: ReplyProof): void
+  response(from: string, payload: Uint8Array, proof?: ReplyProof): void
+  outcome?(from: string, payload: Uint8Array, proof?: ReplyProof): void
   done(acks: number, responses: number, now: number): void
 }
 
@@ -48,6 +50,7 @@ interface Repeat {
   readonly query: Query
   readonly flags: number
   readonly payload: Uint8Array
+  readonly proof: Uint8Array | undefined
 }
 
 type QueryInput = Omit<Extract<SerfInput, { type: 'query' }>, 'type' | 'query'>
@@ -58,6 +61,13 @@ const RELAY_DELEGATE = 5
 const REPEATS_MS = [200, 600, 1200]
 /** The upper limit for the timeout of this member's queries. */
 const MAX_TIMEOUT_MS = 24 * 3600 * 1000
+/** Two proofs differ within this many bytes. */
+const PROOF_HEAD_BYTES = 32
+
+/** Tells a query from earlier ones with the same content. */
+export function serialOf({ time, id }: Pick<Query, 'time' | 'id'>): string {
+  return `${time} ${id}`
+}
 
 export class Queries {
   readonly #state: SerfState
@@ -97,7 +107,7 @@ export class Queries {
     for (const repeat of this.#repeats) {
       if (repeat.at > now) continue
       this.#repeats.delete(repeat)
-      this.#send({ ...repeat.query, relayFactor: 0 }, repeat.flags, repeat.payload)
+      this.#send({ ...repeat.query, relayFactor: 0 }, repeat.flags, repeat.payload, repeat.proof)
     }
     for (const [time, { endsAt, gatherer, acks, responses }] of this.#gatherings) {
       if (endsAt > now) continue
@@ -139,7 +149,10 @@ export class Queries {
       port,
       sourceNode: self.name,
       filters,
-      flags: (wantsAck ? QUERY_FLAGS.ack : 0) | (wantsOutcome === true ? QUERY_FLAGS.outcome : 0),
+      flags:
+        (wantsAck ? QUERY_FLAGS.ack : 0) |
+        (wantsOutcome === true ? QUERY_FLAGS.outcome : 0) |
+        (proof === undefined ? 0 : QUERY_FLAGS.proof),
       relayFactor: Math.max(0, Math.min(Math.trunc(relayFactor) || 0, 255)),
       timeoutNs: Math.round(lastsMs * 1e6),
       name,
@@ -164,24 +177,30 @@ export class Queries {
   }
 
   handleResponse(response: QueryResponse): void {
-    const { time, id, from, flags, payload } = response
+    const { time, id, from, flags } = response
     const { outboundHooks } = this.#state.options
     const gathering = this.#gatherings.get(time)
     if (gathering?.id !== id && outboundHooks?.responded(response) === true) return
     const isAck = (flags & QUERY_FLAGS.ack) !== 0
     const isOutcome = (flags & QUERY_FLAGS.outcome) !== 0
     const known = isAck ? gathering?.acks : isOutcome ? gathering?.outcomes : gathering?.responses
-    if (gathering === undefined || known === undefined || gathering.id !== id || known.has(from)) {
+    const input = new Reader(response.payload)
+    const signed = (flags & QUERY_FLAGS.proof) === 0 ? undefined : input.lengthBytes(input.remaining)
+    const payload = input.bytes(input.remaining)
+    // The caller checks proofs. A forged reply that comes first must not make the true one look like a duplicate.
+    const key = signed === undefined ? from : `${from}\n${toHex(signed.subarray(0, PROOF_HEAD_BYTES))}`
+    if (gathering === undefined || known === undefined || gathering.id !== id || known.has(key) || input.failed) {
       // If outcomes are wanted, members repeat their outcomes and answers, so those duplicates are expected.
       if (!isOutcome && gathering?.wantsOutcome !== true) this.strayResponses++
       return
     }
     // Honest replies cannot outnumber the members. The margin is for members that have just joined.
     if (known.size >= 2 * (this.#state.members.size + (outboundHooks?.count() ?? 0)) + 64) return void this.strayResponses++
-    known.add(from)
-    if (isAck) gathering.gatherer.ack(from)
-    else if (isOutcome) gathering.gatherer.outcome?.(from, copyBytes(payload))
-    else gathering.gatherer.response(from, copyBytes(payload))
+    known.add(key)
+    const proof = signed && { serial: serialOf(response), bytes: copyBytes(signed) }
+    if (isAck) gathering.gatherer.ack(from, proof)
+    else if (isOutcome) gathering.gatherer.outcome?.(from, copyBytes(payload), proof)
+    else gathering.gatherer.response(from, copyBytes(payload), proof)
   }
 
   // ---- being asked ----
@@ -200,7 +219,7 @@ export class Queries {
     const gossiped = isToSpread ? this.#state.gossipedForm(query, bytes) : undefined
     if (gossiped !== undefined) queues.queries.add(undefined, { type: 'user', bytes: gossiped })
     if (!query.filters.every((filter) => matches(filter, self.name, self.tags))) return
-    if ((query.flags & QUERY_FLAGS.ack) !== 0) this.#send(query, QUERY_FLAGS.ack, new Uint8Array(0))
+    if (this.#state.options.provesReplies !== true || (query.flags & QUERY_FLAGS.proof) === 0) this.#acknowledge(query)
     const deadlineAt = now + Math.max(query.timeoutNs, 0) / 1e6
     const request = this.#nextRequest++
     const kept: Query = { ...query, payload: copyBytes(query.payload) }
@@ -213,19 +232,29 @@ export class Queries {
     this.#deliver(request, kept, deadlineAt)
   }
 
+  /** Sends the signed acknowledgement of a query, if the asker wants one. */
+  acknowledge(request: number, proof: Uint8Array): void {
+    const known = this.#requests.get(request)
+    if (known !== undefined) this.#acknowledge(known.query, proof)
+  }
+
+  #acknowledge(query: Query, proof?: Uint8Array): void {
+    if ((query.flags & QUERY_FLAGS.ack) !== 0) this.#send(query, QUERY_FLAGS.ack, new Uint8Array(0), proof)
+  }
+
   /** Answers a query. Returns the reason why it was not answered, or undefined. */
-  respond(request: number, payload: Uint8Array, now: number): string | undefined {
+  respond(request: number, payload: Uint8Array, now: number, proof?: Uint8Array): string | undefined {
     const known = this.#requests.get(request)
     if (known === undefined || known.isAnswered) return 'it was answered before, or there was no such query'
     if (now > known.deadlineAt) {
       this.#requests.delete(request)
       return 'its time is over'
     }
-    const problem = this.#send(known.query, 0, payload)
+    const problem = this.#send(known.query, 0, payload, proof)
     if (problem !== undefined) return problem
     known.isAnswered = true
     if ((known.query.flags & QUERY_FLAGS.outcome) === 0) this.#requests.delete(request)
-    else this.#repeat(known.query, 0, payload, now)
+    else this.#repeat(known.query, 0, payload, now, proof)
     return undefined
   }
 
@@ -235,24 +264,24 @@ export class Queries {
    *
    * @returns the reason why it was not sent, or undefined.
    */
-  explain(request: number, payload: Uint8Array, now: number): string | undefined {
+  explain(request: number, payload: Uint8Array, now: number, proof?: Uint8Array): string | undefined {
     const known = this.#requests.get(request)
     if (known === undefined || now > known.deadlineAt || (known.query.flags & QUERY_FLAGS.outcome) === 0) return undefined
     const { query } = known
-    const problem = this.#send({ ...query, relayFactor: 0 }, QUERY_FLAGS.outcome, payload)
-    if (problem === undefined) this.#repeat(query, QUERY_FLAGS.outcome, payload, now)
+    const problem = this.#send({ ...query, relayFactor: 0 }, QUERY_FLAGS.outcome, payload, proof)
+    if (problem === undefined) this.#repeat(query, QUERY_FLAGS.outcome, payload, now, proof)
     return problem
   }
 
   /**
    * Schedules repeats of a response, because an asker that wants outcomes would take a lost response for silence. The asker counts it once.
    */
-  #repeat(query: Query, flags: number, payload: Uint8Array, now: number): void {
+  #repeat(query: Query, flags: number, payload: Uint8Array, now: number, proof: Uint8Array | undefined): void {
     const { random, limits } = this.#state
     if (this.#state.isOwnEndpoint({ address: query.address, port: query.port })) return
     for (const ms of REPEATS_MS) {
       if (this.#repeats.size >= REPEATS_MS.length * limits.maxOpenRequests) return
-      this.#repeats.add({ at: now + ms * (0.5 + random.below(1000) / 1000), query, flags, payload: copyBytes(payload) })
+      this.#repeats.add({ at: now + ms * (0.5 + random.below(1000) / 1000), query, flags, payload: copyBytes(payload), proof })
     }
   }
 
@@ -268,15 +297,22 @@ export class Queries {
     return this.#state.limits.maxQueryBytes - empty.length - 2
   }
 
-  #send({ time, id, address, port, sourceNode, relayFactor }: Query, flags: number, payload: Uint8Array): string | undefined {
+  #send(
+    { time, id, address, port, sourceNode, relayFactor }: Query,
+    flags: number,
+    payload: Uint8Array,
+    proof?: Uint8Array,
+  ): string | undefined {
     const { self, limits } = this.#state
     const to = { address, port }
     if (!isEndpoint(to)) return 'the query does not say where answers go'
     if (payload.length > limits.maxQueryBytes) return `a response may have ${limits.maxQueryBytes} bytes with all its fields`
-    const response: QueryResponse = { type: 'query-response', time, id, from: self.name, flags, payload }
-    const bytes = encodeSerfMessage(response)
-    if (bytes.length > limits.maxQueryBytes)
-      return `a response may have ${limits.maxQueryBytes} bytes with all its fields, it has ${bytes.length}`
+    const bare: QueryResponse = { type: 'query-response', time, id, from: self.name, flags, payload }
+    const bareBytes = encodeSerfMessage(bare)
+    if (bareBytes.length > limits.maxQueryBytes)
+      return `a response may have ${limits.maxQueryBytes} bytes with all its fields, it has ${bareBytes.length}`
+    const response = proof === undefined ? bare : withProof(bare, proof)
+    const bytes = proof === undefined ? bareBytes : encodeSerfMessage(response)
     // The endpoint alone does not show that this member is the asker: an outbound member may have the same private address as the asker.
     if (this.#state.isOwnEndpoint(to) && (sourceNode === '' || sourceNode === self.name)) {
       this.handleResponse(response)
@@ -305,6 +341,14 @@ export class Queries {
     if (!isResponse || !isEndpoint(to) || message.length > this.#state.limits.maxQueryBytes) return void this.#state.refusedMessages++
     this.#state.sendUser(to, node === '' ? undefined : node, copyBytes(message))
   }
+}
+
+/** The proof goes into the payload, because an older seed drops unknown fields when it passes on the reply of an outbound member. */
+function withProof(response: QueryResponse, proof: Uint8Array): QueryResponse {
+  const out = new Writer()
+  out.lengthBytes(proof)
+  out.bytes(response.payload)
+  return { ...response, flags: response.flags | QUERY_FLAGS.proof, payload: copyBytes(out.finish()) }
 }
 
 /** The approximate size of a filter; never less than its text. */

@@ -106,8 +106,17 @@ export type SerfInput =
     }
   /**
    * Answer an incoming query by its `request` number. With `isOutcome` the payload is an outcome, sent only if the asker wants outcomes.
+   * The proof does not count towards the limit of the response's size.
    */
-  | { readonly type: 'respond'; readonly request: number; readonly payload: Uint8Array; readonly isOutcome?: boolean }
+  | {
+      readonly type: 'respond'
+      readonly request: number
+      readonly payload: Uint8Array
+      readonly isOutcome?: boolean
+      readonly proof?: Uint8Array | undefined
+    }
+  /** Acknowledge an incoming query that wants proofs; see `provesReplies`. */
+  | { readonly type: 'acknowledge'; readonly request: number; readonly proof: Uint8Array }
   /** Retire a member that has failed or stopped. With `isPrune`, forget it at once. */
   | { readonly type: 'force-leave'; readonly node: string; readonly isPrune: boolean }
   /** An encoded event or query that came by a path other than gossip. */
@@ -118,6 +127,12 @@ export type SerfInput =
   | { readonly type: 'witness'; readonly eventTime: number; readonly queryTime: number; readonly ignoresOlder: boolean }
   /** Send bytes to the layer above at another member: by packet if they fit, and otherwise on a stream. */
   | { readonly type: 'send-extension'; readonly to: string; readonly bytes: Uint8Array }
+
+/** The unchecked proof that came with a reply. `serial` is that of its query, from `serialOf`. */
+export interface ReplyProof {
+  readonly serial: string
+  readonly bytes: Uint8Array
+}
 
 export type MemberChange = 'joined' | 'updated' | 'suspected' | 'cleared' | 'failed' | 'left' | 'leaving' | 'reaped'
 
@@ -152,11 +167,23 @@ export type SerfOutput =
   /** A query for this member, to be answered before `deadlineAt`. */
   | { readonly type: 'query'; readonly request: number; readonly query: Query; readonly deadlineAt: number }
   /** A member got the query. */
-  | { readonly type: 'query-ack'; readonly query: number; readonly from: string }
+  | { readonly type: 'query-ack'; readonly query: number; readonly from: string; readonly proof?: ReplyProof }
   /** A member answered it. */
-  | { readonly type: 'query-response'; readonly query: number; readonly from: string; readonly payload: Uint8Array }
+  | {
+      readonly type: 'query-response'
+      readonly query: number
+      readonly from: string
+      readonly payload: Uint8Array
+      readonly proof?: ReplyProof
+    }
   /** A member reports the outcome of the query there. */
-  | { readonly type: 'query-outcome'; readonly query: number; readonly from: string; readonly payload: Uint8Array }
+  | {
+      readonly type: 'query-outcome'
+      readonly query: number
+      readonly from: string
+      readonly payload: Uint8Array
+      readonly proof?: ReplyProof
+    }
   /** The query's time is over. */
   | { readonly type: 'query-done'; readonly query: number; readonly acks: number; readonly responses: number }
   /** A query has changed the key ring. The caller should store it. */
@@ -183,6 +210,8 @@ export interface SerfOptions extends Omit<SwimOptions, 'meta' | 'layer' | 'isPee
   readonly keyring: Keyring | undefined
   /** Only the caller changes the keys. A query that asks for a change succeeds only if the ring shows it already. */
   readonly areKeysManaged?: boolean
+  /** The caller signs replies, so it acknowledges the queries that want proofs. */
+  readonly provesReplies?: boolean
   /** The lines of the snapshot of an earlier run. */
   readonly snapshot?: readonly string[]
   /** Whether a snapshot that ends with a leave is still used. */

@@ -35,7 +35,7 @@ import { answerInternal, OWN_PREFIX } from './internal-queries.ts'
 import { Leaving } from './leaving.ts'
 import { MemberRules } from './member-rules.ts'
 import { NameVote, type ClaimSource } from './name-vote.ts'
-import { Queries, INTERNAL_PREFIX } from './queries.ts'
+import { Queries, INTERNAL_PREFIX, type Gatherer } from './queries.ts'
 import { Reconnects } from './reconnects.ts'
 import { Remembered } from './remembered.ts'
 import { memberOf, SerfState, type Entry } from './serf-state.ts'
@@ -324,8 +324,11 @@ export class SerfMachine {
         return this.#ask(input, now)
       case 'respond':
         return input.isOutcome === true
-          ? this.#queries.explain(input.request, input.payload, now)
-          : this.#queries.respond(input.request, input.payload, now)
+          ? this.#queries.explain(input.request, input.payload, now, input.proof)
+          : this.#queries.respond(input.request, input.payload, now, input.proof)
+      case 'acknowledge':
+        this.#queries.acknowledge(input.request, input.proof)
+        return undefined
       case 'force-leave':
         if (input.node === this.#state.self.name) return 'a member cannot force itself to leave: use leave'
         if (input.node === '' || utf8Encode(input.node).length > MAX_NAME_BYTES) return 'invalid member name'
@@ -346,11 +349,11 @@ export class SerfMachine {
 
   #ask(input: Extract<SerfInput, { type: 'query' }>, now: number): string | undefined {
     const { query } = input
-    const gatherer = {
-      ack: (from: string): void => this.#state.emit({ type: 'query-ack', query, from }),
-      response: (from: string, payload: Uint8Array): void => this.#state.emit({ type: 'query-response', query, from, payload }),
-      outcome: (from: string, payload: Uint8Array): void => this.#state.emit({ type: 'query-outcome', query, from, payload }),
-      done: (acks: number, responses: number): void => this.#state.emit({ type: 'query-done', query, acks, responses }),
+    const gatherer: Gatherer = {
+      ack: (from, proof) => this.#state.emit({ type: 'query-ack', query, from, ...(proof && { proof }) }),
+      response: (from, payload, proof) => this.#state.emit({ type: 'query-response', query, from, payload, ...(proof && { proof }) }),
+      outcome: (from, payload, proof) => this.#state.emit({ type: 'query-outcome', query, from, payload, ...(proof && { proof }) }),
+      done: (acks, responses) => this.#state.emit({ type: 'query-done', query, acks, responses }),
     }
     return this.#queries.ask(input, gatherer, now)
   }

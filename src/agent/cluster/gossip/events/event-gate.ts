@@ -13,7 +13,9 @@ import type { HandlerOutcome } from './handler-outcome.ts'
 export interface EventSignatures {
   /** Whether other members take the events that this node signs. */
   readonly isHeeded: boolean
-  sign(text: string, token?: Signer): Uint8Array
+  sign(text: string, token?: Signer, replaced?: Uint8Array): Uint8Array
+  isSignedBy(member: string, text: string, proof: Uint8Array): boolean
+  askIsOld(member: string): Promise<boolean>
   judge(
     text: string,
     proof: Uint8Array | undefined,
@@ -28,7 +30,7 @@ export type Admission =
 
 type SignedEvent = Pick<ArrivedEvent, 'name' | 'payload'>
 /** The asker and its address are signed, because a member could otherwise have the answers sent to itself. */
-type SignedQuery = Pick<ArrivedQuery, 'name' | 'payload' | 'filters' | 'from' | 'replyTo'>
+export type SignedQuery = Pick<ArrivedQuery, 'name' | 'payload' | 'filters' | 'from' | 'replyTo'>
 
 /** Any member can send events that are refused, so at most one in this interval is logged as a warning. */
 const WARNING_MS = 10_000
@@ -56,8 +58,8 @@ export class EventGate {
       throw fail('order-refused', { member: this.#self, reason: NO_SEED, hint: SEED_OR_TOKEN })
   }
 
-  sign(message: SignedEvent | SignedQuery, signer: Signer | undefined): Uint8Array {
-    return this.#signatures.sign(textOf(message), signer)
+  sign(message: SignedEvent | SignedQuery, signer: Signer | undefined, replaced?: Uint8Array): Uint8Array {
+    return this.#signatures.sign(textOf(message), signer, replaced)
   }
 
   async admit(message: (SignedEvent | SignedQuery) & Pick<ArrivedEvent, 'proof' | 'isRepeat'>): Promise<Admission> {
@@ -74,7 +76,7 @@ export class EventGate {
   }
 }
 
-function textOf(message: SignedEvent | SignedQuery): string {
+export function textOf(message: SignedEvent | SignedQuery): string {
   const content = [message.name, hash('sha256', message.payload)]
   if (!('filters' in message)) return JSON.stringify(['event', ...content])
   return JSON.stringify(['query', ...content, message.filters.map(termOf), message.from, message.replyTo])
