@@ -1,9 +1,8 @@
 /**
- * Each spelling of a flag or an option that a released version has accepted still gives the same value. The expected values come from the
+ * Each spelling of a flag or an option that the last release accepts still gives the same value. The expected values come from the
  * released code, which runs here beside today's.
  */
 import assert from 'node:assert/strict'
-import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -14,7 +13,7 @@ import type * as FlagsModule from '#src/agent/operations/config/flags.js'
 import type { Kind, OptionRow } from '#src/agent/operations/config/option.js'
 import type * as OptionsModule from '#src/agent/operations/config/options.js'
 import type * as ResolveModule from '#src/agent/operations/config/resolve.js'
-import { modulesOf, RELEASES, skipWithout, VERSION_0_1, VERSION_0_2, VERSION_0_4 } from './testing/released-programs.ts'
+import { modulesOf, skipWithout, VERSION_0_6 } from './testing/released-programs.ts'
 
 /** The parts of a version that parse. */
 type Parsers = typeof FileModule & typeof FlagsModule & typeof OptionsModule & typeof ResolveModule & { program: Command; agent: Command }
@@ -54,16 +53,6 @@ const VALUES: Record<Kind, readonly string[]> = {
   'upstream-names': ['pypi', 'NPM', 'pypi,npm', 'pypi, npm,', '*', ''],
 }
 
-/** Spellings that a later release has changed on purpose, so that no value agrees with all releases. */
-const CHANGED: Record<string, RegExp> = {
-  // A second --to dropped the first one in silence, and is refused since the second build of 0.2.0.
-  [VERSION_0_2]: /--to 2 --to 0 /,
-  // Version 0.1 also took a leading ~ for the name of a folder.
-  [VERSION_0_1]: /--to 2 --to 0 |~\/a/,
-  // Only the last of several counted, where 0.5.0 takes them all.
-  [VERSION_0_4]: /"--cache-via-seeds","pypi","--cache-via-seeds"/,
-}
-
 const HOST = {
   ...{ hostName: 'host', isRoot: false, homeDirectory: '/home/user', stateDirectory: '/home/user/state', currentDirectory: '/cwd' },
   ...{ interfaceAddresses: ['10.0.0.1'], isSecured: () => true },
@@ -76,30 +65,21 @@ const BESIDE: Record<string, Record<string, string>> = {
 
 /** The commands whose state before any parsing has been saved. */
 const saved = new WeakSet<Command>()
-/** By the spelling. Most releases share it. */
-const todaysValues = new Map<string, unknown>()
 const today = await parsersIn(path.join(import.meta.dirname, '../..'))
 
-for (const commit of RELEASES) {
-  test(`the spellings of ${commit} keep their values`, { skip: skipWithout(commit) }, async () => {
-    const released = await parsersIn(modulesOf(commit))
-    const changes = [
-      ...changedFlags(released.program, today.program),
-      ...released.OPTION_NAMES.flatMap((name) => changedSpellings(released, released.optionRow(name))),
-    ]
-    assert.deepEqual(
-      changes.filter((change) => CHANGED[commit]?.test(change) !== true),
-      [],
-    )
-  })
-}
+test('the spellings of 0.6.0 keep their values', { skip: skipWithout(VERSION_0_6) }, async () => {
+  const released = await parsersIn(modulesOf(VERSION_0_6))
+  const changes = [
+    ...changedFlags(released.program, today.program),
+    ...released.OPTION_NAMES.flatMap((name) => changedSpellings(released, released.optionRow(name))),
+  ]
+  assert.deepEqual(changes, [])
+})
 
 async function parsersIn(dist: string): Promise<Parsers> {
   const load = (file: string): Promise<object> => import(pathToFileURL(path.join(dist, file)).href)
-  const config = ['agent/operations/config', 'agent/config'].find((folder) => existsSync(path.join(dist, folder, 'resolve.js')))
-  const files = ['cli/program.js', ...['file', 'flags', 'options', 'resolve'].map((name) => `${config}/${name}.js`)]
+  const files = ['cli/program.js', ...['file', 'flags', 'options', 'resolve'].map((name) => `agent/operations/config/${name}.js`)]
   const parts = Object.assign({}, ...(await Promise.all(files.map(load))))
-  // The first two releases take their second argument for the wish to have the agent's flags.
   const program: Command = await parts.createProgram(true, true)
   return { ...parts, program, agent: program.commands.find((command) => command.name() === 'agent') }
 }
@@ -170,11 +150,7 @@ function changedSpellings(released: Parsers, row: OptionRow): string[] {
     return value === undefined ? [] : { spelling, value }
   })
   if (accepted.length === 0) return [`${row.key} accepts none of the values of this test`]
-  return accepted.flatMap(({ spelling, value }) => {
-    const text = JSON.stringify(spelling)
-    if (!todaysValues.has(text)) todaysValues.set(text, valueOf(today, row.key, spelling))
-    return difference(text, value, todaysValues.get(text))
-  })
+  return accepted.flatMap(({ spelling, value }) => difference(JSON.stringify(spelling), value, valueOf(today, row.key, spelling)))
 }
 
 interface Spelling {
@@ -189,8 +165,7 @@ function valueOf(version: Parsers, key: string, { args = [], environment, text }
   if (name === undefined || !isDeepStrictEqual(parseAnew(version.agent, args), { operands: [], unknown: [] })) return undefined
   return unlessRefused(() => {
     const at = '/etc/agent.yaml'
-    // Version 0.1 takes the file's text, and later ones its entries.
-    const file = text === undefined ? {} : { file: { path: at, text, entries: version.readConfigText(at, text) } }
+    const file = text === undefined ? {} : { file: { path: at, entries: version.readConfigText(at, text) } }
     const sources = { ...file, environment: { ...BESIDE[key], ...environment }, flags: version.readOptionFlags(version.agent), host: HOST }
     return version.resolveConfig(sources).config[name]
   })

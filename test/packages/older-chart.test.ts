@@ -1,4 +1,4 @@
-/** A cluster of real kubelets that began with an older chart, and still has Helm 3. */
+/** A cluster of real kubelets that began with the chart of the last release, and still has Helm 3. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { after, test, type TestContext } from 'node:test'
@@ -6,27 +6,26 @@ import { BuiltPackages } from '../install/testing/built-packages.ts'
 import { ROOT, VERSION } from '../install/testing/versions.ts'
 import { AT_SEED, blockOf, Kube, ROLLED_OUT, runOn, TOKENS, UPGRADE } from '../kubernetes/testing/kube.ts'
 
-const LAST_RELEASE = { commit: '80253fad', version: '0.2.0' }
-/** The last chart whose secured releases had a secret that the operator made. */
-const WITH_OWN_TOKENS = { commit: '9d5d2aee', version: '0.6.0' }
+const LAST_RELEASE = { commit: '9d5d2aee', version: '0.6.0' }
 
 const built = new BuiltPackages()
 after(() => built.remove())
 
-/** A cluster in which `~/deploy/helm` is the chart of a release. Undefined if the test was skipped. */
-async function openWithChart(t: TestContext, nodes: number, { commit, version }: typeof LAST_RELEASE): Promise<Kube | undefined> {
+/** A cluster in which `~/deploy/helm` is the chart of the last release. Undefined if the test was skipped. */
+async function openWithChart(t: TestContext, nodes: number): Promise<Kube | undefined> {
+  const { commit, version } = LAST_RELEASE
   if (spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status !== 0)
     return t.skip(`NOT RUN: git lacks the commit ${commit}`) as undefined
   const kube = await Kube.open(t, nodes, 'helm3')
   if (kube === undefined) return undefined
-  // The old chart runs today's image. released-agents.test.ts has the old agents.
+  // The old chart runs today's image. test/interop/last-release.test.ts has the old agents.
   for (const tag of [version, VERSION]) await kube.run('load', `polycast:${tag}`, await built.image(VERSION))
   spawnSync('sh', ['-c', `git archive ${commit} deploy/helm | tar -xC "$0"`, kube.directory], { cwd: ROOT })
   return kube
 }
 
 test('a secured release of 0.6.0 upgrades with no new value, and a seed that is added meanwhile joins its cluster', async (t) => {
-  const kube = await openWithChart(t, 1, WITH_OWN_TOKENS)
+  const kube = await openWithChart(t, 1)
   if (kube === undefined) return
   const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=1,secured=true'
   await kube.shell(`helm install polycast ~/deploy/helm/polycast -n polycast --create-namespace ${values}
@@ -40,8 +39,8 @@ test('a secured release of 0.6.0 upgrades with no new value, and a seed that is 
   assert.equal(await authorities(), before)
 })
 
-test('an older release on real kubelets, with Helm 3', async (t) => {
-  const kube = await openWithChart(t, 2, LAST_RELEASE)
+test('an unsecured release of 0.6.0 on real kubelets, with Helm 3', async (t) => {
+  const kube = await openWithChart(t, 2)
   if (kube === undefined) return
   const values = '--set image.repository=registry.example.com/polycast,seeds.replicas=2'
   const sendToAll = async (dest: string): Promise<void> => {

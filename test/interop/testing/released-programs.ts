@@ -5,14 +5,18 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after } from 'node:test'
 
-export const VERSION_0_1 = 'fa99943'
-export const VERSION_0_2 = '4762cadf'
-export const SECOND_BUILD = '80253fad'
-export const VERSION_0_3 = 'c1785888'
-export const VERSION_0_4 = '38dd63f0'
-const VERSION_0_5 = 'ffe55930'
+const VERSION_0_1 = 'fa99943'
+const VERSION_0_2 = '4762cadf'
 export const VERSION_0_6 = '9d5d2aee'
-export const RELEASES: readonly string[] = [VERSION_0_1, VERSION_0_2, SECOND_BUILD, VERSION_0_3, VERSION_0_4, VERSION_0_5, VERSION_0_6]
+/** The commit of each release before the last one. Two builds call themselves 0.2.0. */
+export const EARLIER_RELEASES = {
+  '0.1.0': VERSION_0_1,
+  '0.2.0-first': VERSION_0_2,
+  '0.2.0': '80253fad',
+  '0.3.0': 'c1785888',
+  '0.4.0': '38dd63f0',
+  '0.5.0': 'ffe55930',
+} as const
 const ROOT = path.join(import.meta.dirname, '../../../..')
 
 export function skipWithout(commit: string): string | false {
