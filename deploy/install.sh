@@ -77,7 +77,7 @@ read_arguments() {
 }
 
 detect_processor() {
-  use_npm="With Node 20.20, 22.12 or newer, install the npm package instead: npm install -g ./polycast-${RELEASE_VERSION:-VERSION}.tgz"
+  use_npm="With Node 26 or newer, install the npm package instead: npm install -g ./polycast-${RELEASE_VERSION:-VERSION}.tgz"
   [ "$(uname -s)" = Linux ] || fail "the executable is for Linux, and this system is $(uname -s)." "$use_npm"
   case $(uname -m) in
     x86_64 | amd64) processor=x64 ;;

@@ -59,15 +59,13 @@ function complain(text) {
   process.stderr.write(`polycast: ${text}\n`)
 }
 
-/** Ends the process on a Node below the `engines` of package.json. A Node in their gap can run some commands, so it gets a warning. */
+/** Ends the process on a Node below the `engines` of package.json. */
 function requireNode() {
   const { engines } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'))
-  const [oldest, afterGap] = engines.node.match(/[\d.]+/g)
-  const own = process.versions.node
-  const isBelow = (version) => own.localeCompare(version, 'en', { numeric: true }) < 0
-  const isInGap = parseInt(own, 10) > parseInt(oldest, 10) && isBelow(afterGap)
-  if (isBelow(oldest) || isInGap) complain(`This is Node ${own}, and Polycast's scripts need Node ${engines.node}.`)
-  if (isBelow(oldest)) process.exit(1)
+  const required = Number(engines.node.replace('>=', ''))
+  if (parseInt(process.versions.node, 10) >= required) return
+  complain(`This is Node ${process.versions.node}, and Polycast's scripts need Node ${required} or newer.`)
+  process.exit(1)
 }
 
 /** @param {string} folder @returns {string | undefined} why node_modules is not what package-lock.json says, or undefined when it is */

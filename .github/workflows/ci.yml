@@ -31,7 +31,7 @@ jobs:
         with:
           node-version: ${{ env.NODE }}
           cache: npm
-      - run: npm test -- quick slow features oldest-node
+      - run: npm test -- quick slow features
       - run: npm run site -- build
 
   release-tier:

@@ -11,7 +11,7 @@ import { putFile } from '../../tools/packaging/file-tree.ts'
 import { writeInstaller, writeSums } from '../../tools/packaging/installer.ts'
 import { keptFolder } from '../../tools/packaging/kept-folder.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
-import { ownArchitecture } from '../../tools/packaging/runtime.ts'
+import { ownArchitecture, runtimeFor } from '../../tools/packaging/runtime.ts'
 import { recipeWith, stepsFor } from '../install/testing/pipeline-recipes.ts'
 import { BuiltPackages } from '../install/testing/built-packages.ts'
 import { EmptyDebian, firstMachine, ON_DEBIAN } from '../install/testing/empty-debian.ts'
@@ -26,9 +26,7 @@ const HOSTS = ['web1', 'web2']
 const DOWNLOAD_URL = 'https://files.example.com/polycast'
 const GITLAB_CI_LOCAL = 'gitlab-ci-local@4.75.1'
 const ACT = condaProgram('act')
-const NODE_24 = path.join(ROOT, '.work/node24')
 const WITH_ACT = { skip: ACT === '' && 'NOT RUN: act is not installed, nor micromamba to fetch it' }
-const WITH_NODE_24 = { skip: !existsSync(NODE_24) && 'NOT RUN: gitlab-ci-local needs Node 24, and micromamba to fetch it' }
 
 /** Makes the hosts, the web server, and a project in /work. The key is in no place where ssh would look by itself. */
 const SET_UP = `
@@ -142,18 +140,19 @@ test('without a polycast on the PATH, the action builds one that can relay', nee
   await hosts.deliver(command, [hosts.add('web1', { tools: ['node', 'gzip', 'sha256sum'] })])
 })
 
-test('under gitlab-ci-local, the job installs Polycast and makes a release', { skip: ON_DEBIAN.skip || WITH_NODE_24.skip }, async (t) => {
+test('under gitlab-ci-local, the job installs Polycast and makes a release', ON_DEBIAN, async (t) => {
   const variables = 'DEPLOY_KEY: { type: file, values: { "*": $key } }\nKNOWN_HOSTS: { type: file, values: { "*": $known } }\n'
   const machine = await boot(t, '', { '/work/.gitlab-ci.yml': recipeWith('resource_group') })
   if (machine === undefined) return
   const installed = await keptFolder(path.join(ROOT, '.work', GITLAB_CI_LOCAL), (draft) =>
     runProgram('npm', ['install', '--prefix', draft, '--ignore-scripts', '--no-audit', '--no-fund', GITLAB_CI_LOCAL]),
   )
-  await runProgram('cp', ['-a', NODE_24, path.join(installed, 'node_modules'), machine.at('/opt')])
+  const { binary } = await runtimeFor(ROOT, ownArchitecture())
+  await runProgram('cp', ['-a', binary, path.join(installed, 'node_modules'), machine.at('/opt')])
   const quoted = (file: string): string => JSON.stringify(readFileSync(machine.at(file), 'utf8'))
   const filled = variables.replace('$key', quoted('/keys/deploy')).replace('$known', quoted('/keys/known_hosts'))
   await putFile(machine.at('/work/.gitlab-ci-local-variables.yml'), filled)
-  const log = await machine.must('cd /work; /opt/node24/bin/node /opt/node_modules/.bin/gitlab-ci-local --force-shell-executor 2>&1')
+  const log = await machine.must('cd /work; /opt/node /opt/node_modules/.bin/gitlab-ci-local --force-shell-executor 2>&1')
   assert.deepEqual(hostsWith(machine, '/srv/app/current/restart'), HOSTS, log)
 })
 

@@ -6,7 +6,7 @@ export const TEST_UMASK = 0o022
 /** Agents and commands read these. They could send a test to the developer's own cluster, bucket or hub. */
 const OF_THE_PROGRAM = /^(?:POLYCAST|AWS|HF)_|^(?:FORCE|NO)_COLOR$/
 
-/** With NODE_EXTRA_CA_CERTS every start of Node 20 also parses all certificates, and tests start Node thousands of times. */
+/** With NODE_EXTRA_CA_CERTS every start of Node also parses certificates, and tests start Node thousands of times. */
 const OF_THE_NETWORK = /^(?:https?|ftp|all|no)_proxy$|^NODE_EXTRA_CA_CERTS$/i
 
 /** Only the tests in these folders reach a package registry, so only they keep the settings of the network. */

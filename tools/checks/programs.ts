@@ -76,11 +76,11 @@ export const KUBERNETES_PROGRAMS: Programs = {
   },
 }
 
-/** One of these tests has a cluster of Kubernetes. Node 24 is for gitlab-ci-local. */
+/** One of these tests has a cluster of Kubernetes. */
 export const PACKAGES_PROGRAMS: Programs = {
   debian: { ...KUBERNETES_PROGRAMS.debian, 'qemu-aarch64': 'qemu-user', rpmbuild: 'rpm', wine: 'wine wine64' },
   services: KUBERNETES_PROGRAMS.services,
-  conda: { ...KUBERNETES_PROGRAMS.conda, helm3: 'kubernetes-helm=3', act: 'act', node24: 'nodejs=24' },
+  conda: { ...KUBERNETES_PROGRAMS.conda, helm3: 'kubernetes-helm=3', act: 'act' },
 }
 
 export const TESTBED_PROGRAMS: Programs = {

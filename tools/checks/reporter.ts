@@ -9,9 +9,6 @@ import { keepThreadPoolAwake } from './thread-pool.ts'
 /** The name of the empty test that pure.ts puts after each file. It is not reported. */
 export const END_OF_FILE = 'the end of a file'
 
-/** Node 20 reports the tests that `--test-name-pattern` leaves out as skipped, for this reason. */
-const NOT_CHOSEN = 'test name does not match pattern'
-
 const PROCESS_STATUS = '/proc/self/stat'
 const TICK_MS = 10
 
@@ -52,7 +49,7 @@ export default async function* report(source: AsyncIterable<TestEvent>): AsyncGe
   let cpuMsBefore = 0
   for await (const event of source) {
     if (event.type !== 'test:pass' && event.type !== 'test:fail') continue
-    if (event.data.name === END_OF_FILE || event.data.skip === NOT_CHOSEN) continue
+    if (event.data.name === END_OF_FILE) continue
     const cpuMs = cpuMsSoFar()
     yield `${JSON.stringify(recordOf(event, cpuMs - cpuMsBefore))}\n`
     cpuMsBefore = cpuMs

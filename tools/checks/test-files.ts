@@ -13,10 +13,6 @@ import type { TestRecord } from './reporter.ts'
 import type { FileTime } from './times.ts'
 import { turnsOf } from './turns.ts'
 
-/** fast-check needs iterator helpers, which Node 20 has only behind this flag. The check of types keeps them out of the program. */
-export const ITERATOR_HELPERS: readonly string[] = ['--harmony-iterator-helpers']
-const OWN_FLAGS = process.versions.node.startsWith('20.') ? ITERATOR_HELPERS : []
-
 /** A test file beside the code with this ending costs too much for the quick tier. */
 export const SLOW_SUFFIX = '.slow.test.ts'
 
@@ -58,14 +54,9 @@ export function findPureTests(context: Context): string[] {
 }
 
 /** Runs rooms side by side, each in one process. A process for each file would cost more than most files do. */
-export function runPure(
-  context: Context,
-  files: readonly string[],
-  node: string = process.execPath,
-  nodeFlags?: readonly string[],
-): Promise<PartResult> {
+export function runPure(context: Context, files: readonly string[], node: string = process.execPath): Promise<PartResult> {
   const rooms = [...new Set(files.map(roomOf))]
-  const runs = rooms.map((room) => ({ node, nodeFlags, label: room, files: files.filter((file) => roomOf(file) === room), isWhole: false }))
+  const runs = rooms.map((room) => ({ node, label: room, files: files.filter((file) => roomOf(file) === room), isWhole: false }))
   return runAll(context, runs)
 }
 
@@ -94,7 +85,6 @@ export function runWhole(context: Context, files: readonly string[]): Promise<Pa
 /** One process of tests. */
 interface TestRun {
   readonly node: string
-  readonly nodeFlags?: readonly string[] | undefined
   /** A room, or the only file. */
   readonly label: string
   readonly files: readonly string[]
@@ -138,12 +128,7 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
   try {
     const records = path.join(folder, 'records')
     const reporter = path.join(import.meta.dirname, 'reporter.js')
-    const flags = [
-      ...(run.nodeFlags ?? OWN_FLAGS),
-      '--enable-source-maps',
-      `--test-reporter=${reporter}`,
-      `--test-reporter-destination=${records}`,
-    ]
+    const flags = ['--enable-source-maps', `--test-reporter=${reporter}`, `--test-reporter-destination=${records}`]
     if (run.isWhole) flags.push(`--test-name-pattern=${SAMPLED_MARK}$`)
     const loader = run.label.startsWith('test/') ? [] : [path.join(import.meta.dirname, 'pure.js')]
     const child = await runChild(run.node, [...flags, ...loader, ...run.files.map((file) => compiled(context, file))], {

@@ -16,7 +16,7 @@ test('the quick tier installs no program, and leaves out the other tiers by name
   assert.ok(QUICK.parts.every(({ programs }) => programs === undefined))
   assert.equal(
     namesLeftOut(new Set(partsCalled('quick'))).join(' '),
-    'slow storm features faults interop install oldest-node testbed kubernetes release',
+    'slow storm features faults interop install testbed kubernetes release',
   )
 })
 
@@ -25,7 +25,7 @@ test('of a tier that is partly chosen the other parts are named, and an unknown 
     'kubernetes',
     'whole-tests',
     'sabotage',
-    'older-nodes',
+    'binary-node',
     'packages',
   ])
   for (const name of ['sluggish', 'constructor']) assert.deepEqual(partsCalled(name), [])

@@ -1,6 +1,6 @@
 /** The table of the tiers and their parts, and the choice among them by name. */
+import { runOnBinaryNode } from './binary-node.ts'
 import { checkAllScenarios, checkDocs, checkKernels, checkSampleScenarios } from './built.ts'
-import { runOnOlderNodes, runOnOldestNode } from './older-node.ts'
 import type { Context, Part, PartResult, Stage } from './part.ts'
 import {
   FEATURES_PROGRAMS,
@@ -96,7 +96,7 @@ const RELEASE: Tier = {
       run: (context) => runWhole(context, [...findPureTests(context), ...findTestFiles(context, 'test')]),
     },
     stormPart('sabotage', 'further storms, in which each check must fire', 'release', (file) => SABOTAGE_FILES.includes(file)),
-    { name: 'older-nodes', title: 'older versions of Node', stage: 'release', run: runOnOlderNodes },
+    { name: 'binary-node', title: "the binary's version of Node", stage: 'release', run: runOnBinaryNode },
     {
       name: 'packages',
       title: 'the other packages, installed and upgraded',
@@ -116,7 +116,6 @@ export const TIERS: readonly Tier[] = [
   tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'shared')),
   tierOf({ ...folderPart('interop', 'other programs and older versions', 'shared'), programs: INTEROP_PROGRAMS }),
   tierOf({ ...folderPart('install', 'the npm package and the executable', 'shared'), programs: INSTALL_PROGRAMS, needsTypes: true }),
-  tierOf({ name: 'oldest-node', title: 'a delivery on the oldest supported Node', stage: 'shared', run: runOnOldestNode }),
   TESTBED,
   tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'shared'), programs: KUBERNETES_PROGRAMS }),
   RELEASE,

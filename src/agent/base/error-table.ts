@@ -6,7 +6,7 @@
  * characters in params are escaped. Only the param `lines`, which quotes the output of a program, keeps its line ends.
  */
 import { HAZARDS, type HazardRow } from '../../core/lib/hazards/hazard-table.ts'
-import { SUPPORTED_NODES } from '../../core/lib/runtime/node-versions.ts'
+import { OLDEST_NODE } from '../../core/lib/runtime/node-versions.ts'
 
 /** One row of the table: the error's text, and how the API and the command line report it. */
 export interface ErrorRow {
@@ -1852,16 +1852,16 @@ export const ERRORS = {
   },
   'host-unfit': {
     message: 'Polycast cannot run on {host}: {reason}.',
-    advice: `Install Node ${SUPPORTED_NODES} there, or the same version of Polycast.`,
+    advice: `Install Node ${OLDEST_NODE} or newer there, or the same version of Polycast.`,
     variants: {
       system: {
         advice: 'Polycast brings itself only to Linux on x64 and arm64. Install the same version there with npm, or leave the host out.',
       },
-      musl: { advice: `Install Node ${SUPPORTED_NODES} there. On Alpine: apk add nodejs.` },
+      musl: { advice: `Install Node ${OLDEST_NODE} or newer there. On Alpine: apk add nodejs.` },
       glibc: {
-        advice: `The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a Node ${SUPPORTED_NODES} that runs there.`,
+        advice: `The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a Node ${OLDEST_NODE} or newer that runs there.`,
       },
-      loader: { advice: `Install a Node ${SUPPORTED_NODES} that runs there.` },
+      loader: { advice: `Install a Node ${OLDEST_NODE} or newer that runs there.` },
       library: { advice: 'Install or upgrade the package libstdc++6 or libstdc++ there.' },
       tools: { advice: 'Install coreutils or BusyBox there.' },
       hung: { advice: 'Check the load and the mounts of the host. --ssh-cache names another folder for the program.' },

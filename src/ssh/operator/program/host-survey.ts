@@ -1,7 +1,7 @@
 /** Asks a host for the program that it has, and for its system and tools. The scripts print lines of the form `key=value`. */
 import { fail, type PolycastError } from '../../../agent/base/errors.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
-import { isSupportedNode } from '../../../core/lib/runtime/node-versions.ts'
+import { canRunProgram } from '../../../core/lib/runtime/node-versions.ts'
 import { FILE_LIST, ROOT_PREFIX } from '../../shared/cache-layout.ts'
 import { IS_SAFE_POLYCAST } from '../../shared/safe-programs.ts'
 import type { Processor } from './pinned-packages.ts'
@@ -138,7 +138,7 @@ export async function examineHost(shell: TimedShell, survey: Survey): Promise<Ho
 }
 
 export function hasFitNode({ nodeVersion }: HostFacts): boolean {
-  return isSupportedNode(nodeVersion.slice(1))
+  return canRunProgram(nodeVersion.slice(1))
 }
 
 /** If a Node brought from another machine could not start on this host, returns the error that says why. */
