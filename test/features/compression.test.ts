@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import type { UploadedEvent } from '#src/cli/send/upload/path-upload.js'
-import { Cluster, eventsOf, hashOf, MIB, receiptOf, runCli, sampleText, sha256, type Agent } from '../testing/cluster.ts'
+import { Cluster, eventsOf, hashOf, MIB, receiptOf, sampleText, sha256, type Agent } from '../testing/cluster.ts'
 
 const BYTES = 2 * MIB
 
@@ -73,37 +73,3 @@ test('text crosses slow links compressed, unless an order or an agent says other
     assert.equal((await upload(plain, 'build-3')).wireBytes, undefined)
   })
 })
-
-test(
-  'an agent that cannot load the codec says so, and gets plain bytes in a delivery and in an upload',
-  { skip: 'zstd' in process.versions && 'this Node has zstd' },
-  async (t) => {
-    const cluster = await Cluster.open(t)
-    const preload = await cluster.file('no-codec.cjs', Buffer.from(NO_CODEC))
-    const [sender, member] = (await cluster.startAll(['s', 'n1'], (name) =>
-      name === 's' ? { flags: ['--upload-rate', '2MB'] } : { launcher: ['env', `NODE_OPTIONS=--require ${preload}`] },
-    )) as [Agent, Agent]
-    const delivery = await sender.send(await cluster.file('dump', sampleText('dump', BYTES)), { selector: 'all' })
-    assert.deepEqual([delivery.state, receiptOf(delivery, 'n1').wireBytes], ['done', undefined])
-    assert.equal(member.log.filter(({ logCode }) => logCode === 'compression-unavailable').length, 1)
-
-    await member.end('SIGTERM')
-    await member.start()
-    const upload = async (name: string): Promise<string[]> => [
-      'send',
-      await cluster.file(name, sampleText(name, BYTES)),
-      '--to',
-      'name=n1',
-      '--upload',
-    ]
-    // The commands of that agent lack the codec too.
-    const plain = await member.cli(...(await upload('plain')))
-    assert.deepEqual([plain.code, plain.stderr.includes('zstd cannot be loaded')], [0, true], plain.stderr)
-    const refused = await runCli(...(await upload('compressed')), '--api', member.http)
-    assert.equal(refused.code, 0, refused.stderr)
-    assert.equal(member.log.filter(({ logCode }) => logCode === 'compression-unavailable').length, 2)
-  },
-)
-
-const NO_CODEC = `const Module = require('node:module'), resolve = Module._resolveFilename
-Module._resolveFilename = (name, ...rest) => resolve.call(Module, name.replace('zstd-wasm', 'absent'), ...rest)`

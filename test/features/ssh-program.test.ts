@@ -206,7 +206,7 @@ test('a copy of the running program includes every package that it loads', USUAL
   const [node = '', launcher = ''] = (await copyRunningProgram(path.join(folder, 'copy'))).command
   assert.equal(await runProgram(node, [launcher, '--version']), `${VERSION}\n`)
   const code = readFileSync(path.join(launcher, '../program.code'), 'latin1')
-  const loads = [...code.match(/\brequire\("@[^"]+"\)/g)!, 'require("koffi")', 'require("@bokuweb/zstd-wasm").init()']
+  const loads = [...code.match(/\brequire\("@[^"]+"\)/g)!, 'require("koffi")']
   await runProgram(node, ['-e', loads.join(';')], { cwd: path.dirname(launcher) })
 })
 

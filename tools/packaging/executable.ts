@@ -57,10 +57,8 @@ export async function buildExecutable(root: string, staged: string, dependencies
     (name) => /^(?:dist\/|deploy\/|package\.json$)/.test(name) && !/\.(?:d\.ts|map)$/.test(name),
   )
   const installed = (await filesBelow(folder)).filter((name) => name.startsWith('node_modules/'))
-  // Over ssh, a host with its own Node gets the app from this executable. That Node may be too old to have zstd, so the WebAssembly
-  // is carried although the executable does not use it.
   const needed = installed.filter(
-    (name) => /\.(?:[cm]?js|json|node)$|common\/zstd\.wasm$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?|dist-es)\//.test(name),
+    (name) => /\.(?:[cm]?js|json|node)$/.test(name) && !/musl|\/(?:test|benchmarks?|examples?|dist-es)\//.test(name),
   )
   const addons = needed.filter((name) => name.endsWith('.node')).map((name) => path.join(folder, name))
   // npm skips an optional package that it cannot fetch, and says nothing.

@@ -456,12 +456,6 @@ export const LOG_CODES = {
   },
 
   // Transfers between nodes.
-  'compression-unavailable': {
-    level: 'warn',
-    meaning: 'This agent cannot load zstd. It sends plain bytes, and asks its peers for plain ones, so slow links take longer.',
-    advice: 'Install Polycast again, or run it on Node 22.15 or newer. Then restart the agent.',
-    page: 'docs/reference/behaviour.md#compression',
-  },
   'lanes-failed': {
     level: 'warn',
     meaning:

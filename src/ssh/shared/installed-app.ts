@@ -13,13 +13,13 @@ export type Files = Map<string, Buffer>
 
 export const LAUNCHER = 'dist/bundle/polycast.cjs'
 /** The names of the files of a dependency that are kept. */
-export const NEEDED_FILE: RegExp = /\.(?:[cm]?js|json|node|wasm)$|\bLICENSE(?:\.txt)?$/
+export const NEEDED_FILE: RegExp = /\.(?:[cm]?js|json|node)$|\bLICENSE(?:\.txt)?$/
 
 const BUNDLE = 'dist/bundle/program.code'
 /** The length of the bundle's header, which holds a hash of the rest of the bundle. */
 const BUNDLE_HEAD_BYTES = 29
 /** The dependencies that are not in the bundle. AWS's packages add a tenth to the compressed app. */
-const UNBUNDLED = [HASH_PACKAGE, 'koffi', '@bokuweb/zstd-wasm', '@aws-sdk/credential-providers', '@smithy/core']
+const UNBUNDLED = [HASH_PACKAGE, 'koffi', '@aws-sdk/credential-providers', '@smithy/core']
 const SKIPPED_NAME = /\.|^(?:node_modules|dist-es|dist-types|esm|web|vendor|doc)$/
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
 

@@ -21,7 +21,7 @@ const NODE_MAJOR = 22
 /** Some registries lack the binary of the lock file's version. This one has the same functions. */
 const HASH_BINARY = { name: '@napi-rs/blake-hash-win32-x64-msvc', version: '1.3.4' }
 const INSTALLED = ['package.json', 'deploy/debian', 'dist/bundle/polycast.cjs', 'dist/bundle/program.code']
-const LIBRARIES = ['node_modules/@napi-rs/blake-hash', 'node_modules/@bokuweb/zstd-wasm']
+const LIBRARIES = ['node_modules/@napi-rs/blake-hash']
 const NODE = String.raw`C:\Program Files\nodejs\node.exe`
 
 /** Under Wine, Node cannot use the pipes of a Linux parent. So this script runs the command, and both sides exchange files. */

@@ -4,9 +4,8 @@ import { createReadStream } from 'node:fs'
 import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { errnoOf, fromErrno, rethrow } from '../../base/errno.ts'
-import { gunzipped } from '../../base/tar/tar-gzip.ts'
 import { invalid, shown } from './archive-faults.ts'
-import { compressionOf, SIGNATURE_BYTES, type Compression } from './compressions.ts'
+import { compressionOf, isWindowTooLarge, SIGNATURE_BYTES, unpacked, type Compression } from './compressions.ts'
 
 /** A file of the archive, in the spool. */
 export interface SpooledFile {
@@ -78,21 +77,24 @@ export class ArchiveSpool {
     return await readFile(path).catch(rethrow('read-path', path))
   }
 
-  /** Whether a digest names the bytes of a file. With `isUnpacked`, it has to name the plain bytes of a file in gzip. */
-  async matches(file: SpooledFile, digest: string, isUnpacked: boolean = false): Promise<boolean> {
+  /**
+   * Whether a digest names the bytes of a file. With `compression`, it has to name the plain bytes. A file in zstd whose window is too
+   * large to unpack here passes, since the engine checks it too.
+   */
+  async matches(file: SpooledFile, digest: string, compression?: 'gzip' | 'zstd'): Promise<boolean> {
     const algorithm = digest.startsWith('sha512:') ? 'sha512' : 'sha256'
-    if (algorithm === 'sha256' && !isUnpacked) return file.digest === digest
+    if (algorithm === 'sha256' && compression === undefined) return file.digest === digest
     const hash = createHash(algorithm)
     const stored = createReadStream(file.path, { highWaterMark: READ_PIECE_BYTES })
     try {
-      for await (const piece of isUnpacked ? gunzipped(stored) : stored) {
+      for await (const piece of compression === undefined ? stored : unpacked(stored, compression)) {
         this.#signal?.throwIfAborted()
         hash.update(piece as Uint8Array)
       }
     } catch (error) {
       this.#signal?.throwIfAborted()
-      // An error without an errno is gzip's, so the file is damaged.
-      if (errnoOf(error) === undefined) return false
+      // An error without an errno is the decoder's.
+      if (errnoOf(error) === undefined) return isWindowTooLarge(error)
       throw fromErrno(error, { doing: 'read-path', path: file.path })
     }
     return `${algorithm}:${hash.digest('hex')}` === digest

@@ -29,7 +29,7 @@ const OCI_TYPES = {
 export class DockerListing {
   readonly #find: FindFile
   readonly #spool: ArchiveSpool
-  /** Caches the verified diff id of each file. Images share layers, and verifying a gzipped layer means reading all of it. */
+  /** Caches the verified diff id of each file. Images share layers, and verifying a compressed layer means reading all of it. */
   readonly #diffIds = new Map<SpooledFile, string>()
 
   constructor(find: FindFile, spool: ArchiveSpool) {
@@ -83,11 +83,10 @@ export class DockerListing {
       return { mediaType: foreign.mediaType, digest: foreign.digest, size: foreign.size, urls: foreign.urls }
     }
     const { compression } = file
-    // Node 20 cannot unpack zstd as a stream. The engine checks the diff id when it unpacks the layer.
-    if (compression === 'zstd' || this.#diffIds.get(file) === diffId) return file
-    if (compression !== undefined && compression !== 'gzip')
+    if (this.#diffIds.get(file) === diffId) return file
+    if (compression !== undefined && compression !== 'gzip' && compression !== 'zstd')
       throw invalid(`the layer ${shown(name)} is compressed with ${compression}, which registries do not serve`)
-    if (!(await this.#spool.matches(file, diffId, compression === 'gzip')))
+    if (!(await this.#spool.matches(file, diffId, compression)))
       throw invalid(`the layer ${shown(name)} is damaged: it does not have the diff id ${shown(diffId)} of its config`)
     this.#diffIds.set(file, diffId)
     return file

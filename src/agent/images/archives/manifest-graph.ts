@@ -40,7 +40,7 @@ export class ManifestGraph {
   readonly #spool: ArchiveSpool
   readonly #known = new Map<string, WholeManifest | Lack>()
   readonly #files = new Map<string, SpooledFile>()
-  /** The verified diff id of each layer. Images share layers, and verifying one in gzip means unpacking all of it. */
+  /** The verified diff id of each layer. Images share layers, and verifying a compressed one means unpacking all of it. */
   readonly #diffIds = new Map<SpooledFile, string>()
   #manifestsBytes = 0
 
@@ -95,7 +95,7 @@ export class ManifestGraph {
 
   /**
    * Refuses a manifest whose layers are not those of its config, in their order. Docker 25.0.0 saves such manifests, and podman would
-   * build another file system from them under the same image id. Layers in zstd are left to the engine, since Node 20 cannot unpack them.
+   * build another file system from them under the same image id.
    */
   async #checkLayers(config: SpooledFile, [ofConfig, ...layers]: readonly Descriptor[], files: WholeManifest['blobs']): Promise<void> {
     if (!isImageConfig(ofConfig!)) return
@@ -108,10 +108,10 @@ export class ManifestGraph {
     for (const [at, { digest, mediaType }] of layers.entries()) {
       const file = files.get(digest)
       const diffId = typeof diffIds[at] === 'string' ? diffIds[at] : ''
-      const isGzip = file?.compression === 'gzip' && /[.+]gzip$/.test(mediaType)
-      const isPlain = file?.compression === undefined && mediaType.endsWith('.tar')
-      if (file === undefined || !(isGzip || isPlain) || this.#diffIds.get(file) === diffId) continue
-      if (!(await this.#spool.matches(file, diffId, isGzip)))
+      const compression = (['gzip', 'zstd'] as const).find((name) => mediaType.split(/[.+]/).at(-1) === name)
+      const isAsStated = file?.compression === compression && (compression !== undefined || mediaType.endsWith('.tar'))
+      if (file === undefined || !isAsStated || this.#diffIds.get(file) === diffId) continue
+      if (!(await this.#spool.matches(file, diffId, compression)))
         throw invalid(`its manifest and its config ${shown(config.name)} disagree on layer ${at + 1}, as in archives of docker 25.0.0`)
       this.#diffIds.set(file, diffId)
     }

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { gzipSync } from 'node:zlib'
+import { gzipSync, zstdCompressSync } from 'node:zlib'
 import { Random } from '../../../core/lib/random.ts'
 import { casesOf, sampled } from '../../../core/lib/testing/sampling.ts'
 import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
@@ -104,10 +104,11 @@ test("an archive in docker's format may have compressed, hard-linked and foreign
     'application/vnd.docker.image.rootfs.diff.tar',
     'foreign',
   ])
-  archive.put('a.tar.gz', Buffer.from('28b52ffd00', 'hex'))
+  archive.put('a.tar.gz', zstdCompressSync(layers[0]!))
   assert.deepEqual(await types(), ['application/vnd.oci.image.layer.v1.tar+zstd', 'application/vnd.oci.image.layer.v1.tar', 'foreign'])
-  await refused(t, archive.put('a.tar.gz', gzipSync(layers[1]!)), /a.tar.gz" is damaged/)
-  await refused(t, archive.put('a.tar.gz', gzipSync(layers[0]!).subarray(0, 30)), /a.tar.gz" is damaged/)
+  for (const pack of [gzipSync, zstdCompressSync])
+    for (const bad of [pack(layers[1]!), pack(layers[0]!).subarray(0, 30)])
+      await refused(t, archive.put('a.tar.gz', bad), /a.tar.gz" is damaged/)
   await refused(t, archive.put('a.tar.gz', Buffer.from('BZh91')), /compressed with bzip2/)
 })
 
@@ -207,6 +208,21 @@ test('a layer in gzip that does not have its diff id is refused', async (t) => {
   const config = archive.blob('application/vnd.oci.image.config.v1+json', sampleImage(['right']).config)
   const { layers } = archive.ociImage(['wrong'])
   await refused(t, archive.list(archive.blob(OCI_MANIFEST, { config, layers })), /disagree on layer 1/)
+})
+
+test('a layer in zstd must have its diff id, unless its window is too large to unpack', async (t) => {
+  const [archive, { config, layers }] = [new SampleArchive(), sampleImage(['right'])]
+  const withLayer = (bytes: Uint8Array): SampleArchive =>
+    archive.list(
+      archive.blob(OCI_MANIFEST, {
+        config: archive.blob('application/vnd.oci.image.config.v1+json', config),
+        layers: [archive.blob('application/vnd.oci.image.layer.v1.tar+zstd', bytes)],
+      }),
+    )
+  await read(t, withLayer(zstdCompressSync(layers[0]!)))
+  await refused(t, withLayer(zstdCompressSync('wrong')), /disagree on layer 1/)
+  // A frame with a window of 1 GiB, and one empty block.
+  await read(t, withLayer(Buffer.from('28b52ffd00a0010000', 'hex')))
 })
 
 test('an image with too few diff ids is refused, and an artifact that borrows the type of its config is not', async (t) => {

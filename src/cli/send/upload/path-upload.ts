@@ -131,7 +131,7 @@ class Uploader {
       this.#wireBytes += wireBytes
       this.#draw('uploading', (doneBytes += bytes))
     }
-    const windows = new UploadWindows(manifest, plan, (warning) => this.#context.note(`polycast: ${printable(warning)}\n`))
+    const windows = new UploadWindows(manifest, plan)
     const mayCompress = this.#announcement.order.compress !== false
     await new WindowSender({ requests, source, windows, id, onTaken, mayCompress }).run(this.#context.interrupted)
     source.requireUnchanged()

@@ -3,10 +3,10 @@
  *
  *     compressed = one zstd frame (RFC 8878 §3.1.1), zeros up to 1/32 of the plain length
  *
- * The frame is checked here before a codec sees it. Codecs differ in what they tolerate, and a relay must not pass on bytes for which its
- * own peers would drop it.
+ * The frame is checked here before zstd sees it. Versions of Node differ in what they tolerate, and a relay must not pass on bytes for
+ * which its own peers would drop it.
  */
-import type { Codec } from './zstd.ts'
+import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib'
 
 /** Windows and read buffers count the bytes on the wire. This limit bounds the work and the memory that those can stand for. */
 export const MAX_RATIO = 32
@@ -21,9 +21,9 @@ const BLOCK_HEADER_BYTES = 3
 const RLE_BLOCK = 1
 
 /** Undefined if the result would not be shorter. */
-export function compress(codec: Codec, bytes: Uint8Array, level: number): Uint8Array | undefined {
-  const frame = codec.compress(bytes, level)
-  if (frame.length === 0 || frame.length >= bytes.length) return undefined
+export function compress(bytes: Uint8Array, level: number): Uint8Array | undefined {
+  const frame = zstdCompressSync(bytes, { params: { [constants.ZSTD_c_compressionLevel]: level }, pledgedSrcSize: bytes.length })
+  if (frame.length >= bytes.length) return undefined
   // The frame is copied even without padding. It may be a view of a larger buffer, which a cache would keep alive.
   const padded = new Uint8Array(paddedLength(frame.length, bytes.length))
   padded.set(frame)
@@ -31,10 +31,22 @@ export function compress(codec: Codec, bytes: Uint8Array, level: number): Uint8A
 }
 
 /** Returns whether the bytes are well-formed and have filled the target exactly. */
-export function decompress(codec: Codec, compressed: Uint8Array, target: Uint8Array): boolean {
+export function decompress(compressed: Uint8Array, target: Uint8Array): boolean {
   const end = frameEnd(Buffer.from(compressed.buffer, compressed.byteOffset, compressed.length), target.length)
   if (end === undefined || compressed.length >= target.length || compressed.length !== paddedLength(end, target.length)) return false
-  return compressed.subarray(end).every((byte) => byte === 0) && codec.decompress(compressed.subarray(0, end), target)
+  return compressed.subarray(end).every((byte) => byte === 0) && fill(compressed.subarray(0, end), target)
+}
+
+/** Returns whether the frame has filled the target exactly. It never writes or allocates more. */
+function fill(frame: Uint8Array, target: Uint8Array): boolean {
+  try {
+    const bytes = zstdDecompressSync(frame, { maxOutputLength: target.length, chunkSize: target.length + constants.Z_MIN_CHUNK })
+    target.set(bytes)
+    return bytes.length === target.length
+  } catch {
+    // The frame is malformed, or longer than the target.
+    return false
+  }
 }
 
 function paddedLength(frameBytes: number, plainBytes: number): number {

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { CodecTime, Compressor } from './compressor.ts'
 import { sampleRows } from './testing/sample-rows.ts'
-import { loggedCodec } from './zstd.ts'
 
 const ROWS = sampleRows(1, 100_000)
 
@@ -11,7 +10,7 @@ const ROWS = sampleRows(1, 100_000)
 function bed(stepMs = 0): { compressor: Compressor; clock: { nowMs: number; idleMs: number } } {
   const clock = { nowMs: 0, idleMs: 0 }
   return {
-    compressor: new Compressor(() => loggedCodec(() => assert.fail()), new CodecTime(() => ({ ...clock, nowMs: (clock.nowMs += stepMs) }))),
+    compressor: new Compressor(new CodecTime(() => ({ ...clock, nowMs: (clock.nowMs += stepMs) }))),
     clock,
   }
 }

@@ -3,7 +3,6 @@
  * The codec's time is paid from the time in which the thread was idle. So where the cores are the limit, runs go plain and fill the link.
  */
 import { compress } from './compressed-bytes.ts'
-import type { Codec } from './zstd.ts'
 
 /** A link above this rate outruns the codec. */
 export const CODEC_BYTES_PER_SEC = 150_000_000
@@ -53,14 +52,11 @@ const threadTime = new CodecTime()
 export class Compressor {
   /** The bytes that have gone through the codec. */
   inputBytes = 0
-  readonly #codec: () => Codec | undefined
   readonly #time: CodecTime
   #pauseRuns = 0
   #skippedRuns = 0
 
-  /** `codec` loads the codec when it is first needed, and reports it if that fails. */
-  constructor(codec: () => Codec | undefined, time: CodecTime = threadTime) {
-    this.#codec = codec
+  constructor(time: CodecTime = threadTime) {
     this.#time = time
   }
 
@@ -80,11 +76,9 @@ export class Compressor {
   }
 
   #run(bytes: Uint8Array): Uint8Array | undefined {
-    const zstd = this.#codec()
-    if (zstd === undefined) return undefined
     this.inputBytes += bytes.length
     const level = this.#time.creditMs > MAX_CREDIT_MS / 2 ? LEVELS.usual : LEVELS.hurried
-    return this.#time.spend(() => compress(zstd, bytes, level))
+    return this.#time.spend(() => compress(bytes, level))
   }
 }
 
@@ -92,7 +86,7 @@ function threadClock(): { nowMs: number; idleMs: number } {
   return { nowMs: performance.now(), idleMs: performance.nodeTiming.idleTime }
 }
 
-/** Counts the pairs of equal bytes in a sample. It takes some microseconds, so random contents never load the codec. */
+/** Counts the pairs of equal bytes in a sample. It takes some microseconds, so random contents never reach the codec. */
 function looksCompressible(bytes: Uint8Array): boolean {
   const counts = new Uint16Array(256)
   let pairs = 0

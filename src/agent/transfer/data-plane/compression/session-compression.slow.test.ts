@@ -9,9 +9,7 @@ import type { Ticket } from '../data-plane.ts'
 import { loopbackSettings } from '../testing/plane-settings.ts'
 import { fetch, openNode, type TestNode } from '../testing/thread-node.ts'
 import { CodecTime, Compressor } from './compressor.ts'
-import { SessionCompression } from './session-compression.ts'
 import { sampleRows } from './testing/sample-rows.ts'
-import { loggedCodec } from './zstd.ts'
 
 const BYTES = 3_000_000
 const ROWS = sampleRows(1, BYTES)
@@ -107,7 +105,7 @@ const FAULTS: Record<string, (compressed: Uint8Array, again: (bytes: Uint8Array)
 for (const [fault, spoil] of Object.entries(FAULTS))
   test(`a peer whose compressed run ${fault} is dropped for wrong bytes`, async (t) => {
     const [origin, receiver] = await Promise.all([openNode(t, 'origin', LIMITED), openNode(t, 'receiver')])
-    const honest = new Compressor(() => loggedCodec(() => assert.fail()))
+    const honest = new Compressor()
     const again = (bytes: Uint8Array): Uint8Array => honest.compress(bytes)!
     const ticket = await publish(t, origin, ROWS)
     t.mock.method(origin.node.sessions.get(ticket.swarmId)!.compression.compressor, 'compress', (bytes: Uint8Array) =>
@@ -121,13 +119,3 @@ for (const [fault, spoil] of Object.entries(FAULTS))
     over.abort()
     await fetched
   })
-
-test('a run that comes while the codec is missing is fetched again', async (t) => {
-  const [origin, receiver] = await Promise.all([openNode(t, 'origin', LIMITED), openNode(t, 'receiver')])
-  const missing = t.mock.method(SessionCompression.prototype, 'codec')
-  missing.mock.mockImplementationOnce(() => undefined)
-  const ticket = await publish(t, origin, ROWS)
-  await fetch(receiver, ticket)
-  await assertHas(receiver, ticket.contentId, ROWS)
-  assert.equal(receiver.node.stats()['swarm.droppedPeers'], 0)
-})

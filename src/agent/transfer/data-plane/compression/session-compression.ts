@@ -3,7 +3,6 @@
  * that it is passed on to. Other runs are compressed for links that are slower than the codec, and then kept in the same way.
  */
 import type { CompressionWish } from '../../../../core/swarm/frames.ts'
-import type { LogFunction } from '../../../base/coded-log.ts'
 import { affordable } from '../../../base/process-limits.ts'
 import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'
@@ -16,14 +15,12 @@ import type { ManifestView } from '../sessions/manifest-view.ts'
 import { decompress, MAX_RATIO } from './compressed-bytes.ts'
 import { CODEC_BYTES_PER_SEC, Compressor, MIN_COMPRESSED_BYTES } from './compressor.ts'
 import { LinkSpeed, type KernelTimes } from './link-speed.ts'
-import { isCodecMissing, loggedCodec, type Codec } from './zstd.ts'
 
 /** The parts of a session that compression uses. `Session` documents them. */
 export interface CompressionOwner {
   readonly host: {
     readonly options: { readonly isCompressing: boolean }
     readonly downloadLimit: { readonly bytesPerSec: number }
-    readonly log: LogFunction
     linkRates(): readonly LinkRate[]
     isUncompressed(swarmId: string): boolean
   }
@@ -47,7 +44,7 @@ export class SessionCompression {
   /** The bytes that compression has saved in sending and in receiving. Of the received bytes, only new ones count. */
   savedSentBytes = 0
   savedReceivedBytes = 0
-  readonly compressor: Compressor = new Compressor(() => this.codec())
+  readonly compressor: Compressor = new Compressor()
   readonly #session: CompressionOwner
   readonly #kept: RelayCache = new RelayCache(KEPT_BYTES)
   /**
@@ -56,7 +53,6 @@ export class SessionCompression {
    */
   readonly #wishes: Map<string, CompressionWish> = new Map()
   #share = 1
-  #isMissingTold = false
 
   constructor(session: CompressionOwner) {
     this.#session = session
@@ -68,7 +64,7 @@ export class SessionCompression {
   tell(link: Link): void {
     const { host, swarmId, view, peer } = this.#session
     if (!link.readsCompression || peer.isDone || view.isLive || (view.manifest.expectedBytes ?? Infinity) < MIN_COMPRESSED_BYTES) return
-    const isOff = !host.options.isCompressing || host.isUncompressed(swarmId) || isCodecMissing()
+    const isOff = !host.options.isCompressing || host.isUncompressed(swarmId)
     const wish = isOff ? 'never' : host.downloadLimit.bytesPerSec < CODEC_BYTES_PER_SEC ? 'always' : 'auto'
     link.send(swarmId, { type: 'compression', wish })
   }
@@ -125,21 +121,12 @@ export class SessionCompression {
 
   // ---- in ----
 
-  /** If the codec cannot be loaded, that is logged, and the peers are told to send plain runs. */
-  codec(): Codec | undefined {
-    const loaded = loggedCodec(this.#session.host.log)
-    if (loaded !== undefined) return loaded
-    if (!this.#isMissingTold) this.tellAll()
-    this.#isMissingTold = true
-    return undefined
-  }
-
   /** The unverified bytes of a compressed run; undefined if it does not have the run's length, or is malformed. */
-  decompress(zstd: Codec, compressed: Uint8Array, { bytes }: Run): Payload | undefined {
+  decompress(compressed: Uint8Array, { bytes }: Run): Payload | undefined {
     if (bytes > MAX_RATIO * compressed.length) return undefined
     const slab = Slab.take(bytes)
     const plain = slab.buffer.subarray(0, bytes)
-    if (decompress(zstd, compressed, plain)) return new Payload(plain, slab)
+    if (decompress(compressed, plain)) return new Payload(plain, slab)
     slab.release()
     return undefined
   }

@@ -4,11 +4,9 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { CodecTime, Compressor } from '../compression/compressor.ts'
 import { sampleRows } from '../compression/testing/sample-rows.ts'
-import { loggedCodec, codec, type Codec } from '../compression/zstd.ts'
 import { blocksIn, CompressedBlocks, isCompressedBlock } from './compressed-blocks.ts'
 
 const BLOCK_BYTES = 20_000
-const zstd = codec() as Codec
 
 /** A block begins with the type of its first segment. */
 const blockOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes).fill(2, 0, 1)
@@ -16,11 +14,7 @@ const blockOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes).fill(2, 0, 1)
 async function sent(blocks: readonly Uint8Array[]): Promise<{ payloads: Uint8Array[]; savedBytes: number }> {
   const rest = [...blocks]
   const source = { next: () => Promise.resolve({ isEnd: rest.length === 0, payload: rest.shift() }) }
-  const compressed = new CompressedBlocks(
-    source,
-    new Compressor(() => loggedCodec(() => assert.fail()), new CodecTime(() => ({ nowMs: 0, idleMs: 0 }))),
-    BLOCK_BYTES,
-  )
+  const compressed = new CompressedBlocks(source, new Compressor(new CodecTime(() => ({ nowMs: 0, idleMs: 0 }))), BLOCK_BYTES)
   const result = { payloads: [] as Uint8Array[], savedBytes: 0 }
   for (let next = await compressed.next(); next.payload !== undefined; next = await compressed.next()) {
     result.payloads.push(next.payload)
@@ -36,7 +30,7 @@ test('any mix of blocks arrives whole and in order, in blocks that fit', async (
   await fc.assert(
     fc.property(fc.array(fc.constantFrom(...kinds), { maxLength: 40, size: 'max' }), async (blocks) => {
       const { payloads, savedBytes } = await sent(blocks)
-      const arrived = payloads.flatMap((one) => (isCompressedBlock(one) ? [...blocksIn(zstd, one)].map(({ block }) => block) : [one]))
+      const arrived = payloads.flatMap((one) => (isCompressedBlock(one) ? [...blocksIn(one)].map(({ block }) => block) : [one]))
       assert.deepEqual(arrived, blocks)
       assert.ok(payloads.every(({ length }) => length <= BLOCK_BYTES))
       assert.equal(savedBytes, lengthOf(blocks) - lengthOf(payloads))
@@ -56,7 +50,7 @@ test('a corrupted block never causes an exception, and never expands to more tha
     fc.property(fc.array(fc.tuple(fc.oneof(fc.nat(20), fc.nat(good!.length - 1)), fc.nat(255)), { minLength: 1 }), (changes) => {
       const bad = good!.slice()
       for (const [at, byte] of changes) bad[at] = byte
-      assert.ok(lengthOf([...blocksIn(zstd, bad)].map(({ block }) => block)) <= 32 * bad.length)
+      assert.ok(lengthOf([...blocksIn(bad)].map(({ block }) => block)) <= 32 * bad.length)
     }),
     { seed: 1, numRuns: 300 },
   )

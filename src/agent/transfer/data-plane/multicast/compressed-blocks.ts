@@ -9,7 +9,6 @@ import { Reader } from '../../../../core/wire/reader.ts'
 import { Writer } from '../../../../core/wire/writer.ts'
 import { decompress, MAX_RATIO } from '../compression/compressed-bytes.ts'
 import type { Compressor } from '../compression/compressor.ts'
-import type { Codec } from '../compression/zstd.ts'
 import type { BlockSource, NextBlock } from './multicast-blocks.ts'
 
 const COMPRESSED = 4
@@ -73,14 +72,14 @@ export function isCompressedBlock(payload: Uint8Array): boolean {
 }
 
 /** The ordinary blocks in a compressed one, each with the share of its length that it had there. They end at the first fault. */
-export function* blocksIn(zstd: Codec, payload: Uint8Array): Generator<{ block: Uint8Array; share: number }, void> {
+export function* blocksIn(payload: Uint8Array): Generator<{ block: Uint8Array; share: number }, void> {
   const input = new Reader(payload)
   while (input.remaining > 0 && input.u8() === COMPRESSED) {
     const bytes = input.varint()
     const compressed = input.lengthBytes(MAX_BLOCK_BYTES)
     if (input.failed || bytes > Math.min(MAX_BLOCK_BYTES, MAX_RATIO * compressed.length)) return
     const block = Buffer.allocUnsafeSlow(bytes)
-    if (!decompress(zstd, compressed, block)) return
+    if (!decompress(compressed, block)) return
     yield { block, share: compressed.length / bytes }
   }
 }

@@ -118,7 +118,6 @@ export function intakeHostOf(part: MulticastPart, session: MulticastSession, aft
       view.acceptManifest(piece)
       session.handle({ type: 'manifest-grew' })
     },
-    codec: () => compression.codec(),
     /**
      * Takes consecutive, unverified chunks that are known and missing. Their bytes come in parts, and are copied. On the wire they had
      * `share` of their length.

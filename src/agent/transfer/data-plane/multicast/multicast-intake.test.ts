@@ -7,7 +7,6 @@ import { keyIdOf } from '../../multicast/session/session-cipher.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { SessionBlock } from '../../multicast/session/session-protocol.ts'
 import { FakeSessions, type FakeReceiver } from '../testing/fake-sessions.ts'
-import { codec, type Codec } from '../compression/zstd.ts'
 import { MulticastIntake } from './multicast-intake.ts'
 import { INITIAL_STATE } from '../rest/saved-state.ts'
 
@@ -47,7 +46,6 @@ function bed(keys: readonly Uint8Array[] = [KEY]): Bed {
     needs: () => Promise.resolve(Uint8Array.of(0, 0)),
     hold: (fromChunk) => told.push(fromChunk === Infinity ? 'go on' : fromChunk === 0 ? 'hold' : `hold from ${fromChunk}`),
     acceptManifest: ({ kind }) => told.push(`manifest ${kind}`),
-    codec: () => codec() as Codec,
     bring: (firstChunk, count, parts) => {
       const { wrong = -1 } = content
       if (firstChunk <= wrong && wrong < firstChunk + count) return void told.push(`wrong ${firstChunk}+${count}`)

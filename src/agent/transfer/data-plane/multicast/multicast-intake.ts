@@ -218,10 +218,8 @@ export class MulticastIntake {
 
   /** Its blocks are brought one by one, so only one of them is in memory. */
   #compressedBlock(joined: Joined, payload: Uint8Array, isLate: boolean): void {
-    const zstd = this.#host.codec()
-    if (zstd === undefined) return this.leave()
     let isFirst = true
-    for (const { block, share } of blocksIn(zstd, payload)) {
+    for (const { block, share } of blocksIn(payload)) {
       this.#bring(joined, this.#assemble(joined, block, isLate && isFirst), share)
       discard(block)
       isFirst = false

@@ -71,10 +71,7 @@ export class SessionIntake {
   /** A malformed run is shown to the machine as it came. That finds wrong bytes in it, and drops the peer. */
   #fromLinkCompressed(link: Link, message: DataMessage, run: Run): void {
     const { peer, compression } = this.#session
-    const zstd = compression.codec()
-    // The run is lost, so both ends have to begin anew.
-    if (zstd === undefined) return link.close('this node cannot load zstd')
-    const plain = compression.decompress(zstd, message.payload, run) ?? new Payload(message.payload)
+    const plain = compression.decompress(message.payload, run) ?? new Payload(message.payload)
     const before = peer.status().receivedBytes
     this.#isCompressed = true
     this.#show({ type: 'message', from: link.name, message: { ...message, payload: plain.bytes } }, plain)

@@ -13,7 +13,6 @@ import { Queues } from '../../../base/queues.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { readEntryCount } from '../entry-count.ts'
 import { decompress } from '../compression/compressed-bytes.ts'
-import { isCodecMissing, loggedCodec } from '../compression/zstd.ts'
 import { isWhole } from '../sessions/swarm-sessions.ts'
 import { keyOf, ownChunksOf } from './own-chunks.ts'
 import { decodeManifest, proofOf, runsWithin } from './upload-format.ts'
@@ -90,9 +89,8 @@ export class UploadIntake {
       account[original !== undefined ? 'settled' : have.has(chunk) && provable?.has(chunk) !== false ? 'held' : 'missing'].set(chunk)
     }
     upload.account = account
-    const isCompressing = this.#host.options.isCompressing && !isCodecMissing()
     const runs = { missing: account.missing.ranges(), held: account.held.ranges() }
-    return { nonce: toHex(account.nonce), ...runs, ...(isCompressing && { codec: 'zstd' }) }
+    return { nonce: toHex(account.nonce), ...runs, ...(this.#host.options.isCompressing && { codec: 'zstd' }) }
   }
 
   /** Verifies and writes a window. It may be repeated. Errors: bad-request, upload-mismatch, content-incomplete, no-space. */
@@ -106,10 +104,8 @@ export class UploadIntake {
     const [missing, proof] = [body.subarray(0, -HASH_BYTES), body.subarray(-HASH_BYTES)]
     if (body.length === bytes + HASH_BYTES) return this.#write(id, window, missing, proof)
     return this.#decompressing.run('window', () => {
-      const zstd = loggedCodec(this.#host.log)
-      if (zstd === undefined) throw fail('upload-not-found', { id }) // The client begins again, and gets a plan without the codec.
       const plain = Buffer.allocUnsafe(bytes)
-      if (decompress(zstd, missing, plain)) return this.#write(id, window, plain, proof)
+      if (decompress(missing, plain)) return this.#write(id, window, plain, proof)
       throw fail('bad-request', { reason: `its body has ${body.length} bytes, not ${bytes + HASH_BYTES}, and does not decompress to that` })
     })
   }

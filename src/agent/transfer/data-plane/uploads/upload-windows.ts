@@ -5,7 +5,6 @@ import { SlabQueue } from '../buffers/slab-queue.ts'
 import { Compressor } from '../compression/compressor.ts'
 import { proofOf, runsWithin } from './upload-format.ts'
 import type { ChunkRun, UploadPlan } from './upload-plan.ts'
-import { loggedCodec } from '../compression/zstd.ts'
 
 /** Consecutive chunks with all their bytes. */
 export interface UploadWindow {
@@ -23,9 +22,8 @@ export class UploadWindows {
   readonly #held: Bitfield
   readonly #compressor: Compressor | undefined
 
-  /** If the codec cannot be loaded, `warn` is called, and the windows are sent uncompressed. */
-  constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan, warn: (message: string) => void = () => undefined) {
-    this.#compressor = codec === 'zstd' ? new Compressor(() => loggedCodec((...[, message]) => warn(message))) : undefined
+  constructor(manifest: Manifest, { nonce, missing, held, codec }: UploadPlan) {
+    this.#compressor = codec === 'zstd' ? new Compressor() : undefined
     this.#manifest = manifest
     this.#nonce = Buffer.from(nonce, 'hex')
     this.#missing = setOf(missing, manifest)
