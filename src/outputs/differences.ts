@@ -10,6 +10,7 @@ import { compareWithRecord, isDamaged } from './local-changes.ts'
 import { nativePath } from './native-path.ts'
 import { forEachOf } from './parallel.ts'
 import { pooled } from './mounts/pool-calls.ts'
+import { remember } from '../core/lib/remember.ts'
 
 /** The delivered files and links that differ from the record. `total` counts all that were delivered. */
 export interface Differences {
@@ -66,9 +67,8 @@ async function compare(
   const isLink = async (path: string): Promise<boolean | undefined> => {
     if (path === '') return look(path).then((found) => found && found.kind === 'symlink')
     const [directory, name] = splitPath(path)
-    if (!listings.has(directory)) listings.set(directory, listLinks(join(dest, directory)))
+    if (!listings.has(directory)) remember(listings, directory, listLinks(join(dest, directory)), MAX_LISTINGS)
     const listing = listings.get(directory)!
-    if (listings.size > MAX_LISTINGS) listings.delete(listings.keys().next().value!)
     // A file system that ignores case may list the name in another spelling.
     return (await listing).get(name) ?? look(path).then((found) => found && found.kind === 'symlink')
   }

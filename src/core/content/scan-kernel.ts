@@ -1,6 +1,6 @@
 /** The chunker's scan in WebAssembly (`kernel/scan.as.ts`), which takes a third of the CPU that JavaScript needs. */
 import { fromHex } from '../lib/bytes.ts'
-import { instantiateHere, type Instantiate } from '../lib/web-assembly.ts'
+import { instantiateHere, type Instantiate } from '../lib/runtime/web-assembly.ts'
 import { GEAR, plainScan, type Scan } from './chunker.ts'
 import { KERNEL_HEX } from './kernel/scan-kernel-bytes.ts'
 

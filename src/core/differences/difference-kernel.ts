@@ -4,7 +4,7 @@
  */
 import { assert } from '../lib/assert.ts'
 import { fromHex } from '../lib/bytes.ts'
-import { instantiateHere, type Instantiate } from '../lib/web-assembly.ts'
+import { instantiateHere, type Instantiate } from '../lib/runtime/web-assembly.ts'
 import { KERNEL_HEX } from './kernel/difference-kernel-bytes.ts'
 import { COPIES, SLICES, STATIC_END, STREAM_AREA_BYTES, STREAM_AREAS, STREAMS } from './kernel/layout.ts'
 

@@ -1,5 +1,5 @@
 /** Thins out the log of failed requests. A failure that repeats gets one line a minute, which says how many were left out. */
-import { remember } from '../remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Clock } from '../time/clock.ts'
 
 /** A failed request. */

@@ -5,7 +5,7 @@
  * A system whose kernel names no users lets everybody in. A packet is judged by the socket at its source address, which a local program can
  * forge: it then gets no answer, and only gossip keys stop the packet itself.
  */
-import { remember } from '../remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { callerOf, isRootOrSelf, listenerOf, type Ends } from './peer-user.ts'
 import { findSocket, type End, type FoundSocket } from './socket-table.ts'
 

@@ -8,7 +8,7 @@ import { toHex, utf8Decode, utf8Encode } from '../../../core/lib/bytes.ts'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
 import { allowsLive, chainId, mayRead, mayWrite, type LimitedMember } from '../../base/rights/member-limits.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { CHAIN_PREFIX } from './chain-gossip.ts'
 import { VERSION_KEY } from './published-values.ts'
 

@@ -14,6 +14,7 @@ import { LONG_TEXT, MEMBER_LIST, PAYLOAD, TEXT } from './rpc-messages.ts'
 import type { RpcParts } from './parts.ts'
 import { bodyOf, encodeResponse, errorText, ERROR_TEXTS, type Body } from './rpc-protocol.ts'
 import { BOOLEAN, struct, U64 } from '../../../core/gossip/codec/msgpack-kinds.ts'
+import { remember } from '../../../core/lib/remember.ts'
 
 /** The most streams, monitors and queries that one client can have open. Further ones are refused. */
 export const MAX_STREAMS = 64
@@ -178,13 +179,7 @@ export class Session {
     for (const [id, { deadlineAt }] of this.#pending) {
       if (deadlineAt < now) this.#pending.delete(id)
     }
-    const [oldest] = this.#pending.keys()
-    if (this.#pending.size >= MAX_PENDING_QUERIES && oldest !== undefined) {
-      this.#pending.delete(oldest)
-      this.parts.counters.forgottenQueries++
-    }
-    this.#lastQueryId++
-    this.#pending.set(this.#lastQueryId, query)
+    remember(this.#pending, ++this.#lastQueryId, query, MAX_PENDING_QUERIES, () => this.parts.counters.forgottenQueries++)
     return this.#lastQueryId
   }
 

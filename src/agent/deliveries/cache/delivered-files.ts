@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto'
 import { Tree, TREE_MEDIA_TYPE, treeLength } from '../../../core/content/tree.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { within } from '../../base/waiting.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'

@@ -7,7 +7,7 @@
  */
 import { hash } from 'node:crypto'
 import { slowHash } from '../../base/keys/slow-hash.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { versionName } from '../contents/digest.ts'
 import { unsignedUrl } from '../contents/source-key.ts'
 import { identify, rangeOf, restsOnFixedDate, versionText } from '../../transfer/sources/http-identity.ts'

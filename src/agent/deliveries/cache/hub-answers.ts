@@ -5,7 +5,7 @@
  * serves the one request that follows with the same credentials.
  */
 import { hash } from 'node:crypto'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { answeredHeaders, credentialsOf } from './cache-headers.ts'
 import { pathFor } from './cache-target.ts'

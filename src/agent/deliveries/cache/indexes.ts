@@ -7,7 +7,7 @@
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { fail } from '../../base/errors.ts'
 import { affordable } from '../../base/process-limits.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { decodePercent, mediaTypeFrom, showUrl } from '../../transfer/sources/location.ts'
 import { isPassing } from '../../transfer/sources/network-failure.ts'
 import { forWholeFile, namesIn, type RequestHeaders } from './cache-headers.ts'

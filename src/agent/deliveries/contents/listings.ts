@@ -1,7 +1,7 @@
 /** Lists the sources that have many objects, by the lister of their kind. It remembers what each listing has left out. */
 import { fail } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { Lister, ListerHost } from '../../transfer/sources/kinds/listed-source.ts'
 import { kindOf, type SourceKind } from '../../transfer/sources/kinds/source-kinds.ts'

@@ -6,7 +6,7 @@ import type { Batch } from '../../../core/live/batch.ts'
 import type { Piece } from '../../../core/live/piece.ts'
 import { Segmenter, type SegmentMark } from '../../../core/live/segmenter.ts'
 import type { PolycastError } from '../../base/errors.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Screen } from './viewer.ts'
 
 interface Media {

@@ -2,7 +2,7 @@
 import type { Batch } from '../../../core/live/batch.ts'
 import type { Position } from '../../../core/live/position.ts'
 import { newestOf, stampOf, type Stamped } from '../../../core/live/retained.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { within } from '../../base/waiting.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import type { Where } from '../chains/chain-messages.ts'

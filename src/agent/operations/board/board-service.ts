@@ -4,7 +4,7 @@
  * The board itself is loaded when a viewer asks for it, and dropped when nobody has asked for a while. An agent that nobody looks at has
  * no timer and no data for it.
  */
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
 import type { BoardFocus, BoardUpdate } from './board-data.ts'
 import type { BoardParts } from './board-sources.ts'

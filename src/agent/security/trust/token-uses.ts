@@ -6,7 +6,7 @@
  */
 import { z } from 'zod'
 import type { Clock } from '../../base/time/clock.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'

@@ -9,7 +9,7 @@
  * Trying again then costs nothing, and notices sooner when the server is back.
  */
 import { setMaxListeners } from 'node:events'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { pause, unlessAborted, within } from '../../base/waiting.ts'
 import { Connections, type ConnectionOptions } from './connections.ts'

@@ -3,7 +3,7 @@
  * store's own file.
  */
 import { assert } from '../../../core/lib/assert.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import { chunksOf, readVerified, runsOf } from './verification.ts'
 import type { ContentCore } from './content-core.ts'
 

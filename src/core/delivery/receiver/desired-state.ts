@@ -15,6 +15,7 @@ import { coordinatorOf, givenOrderOf } from './receiver-ledger.ts'
 import type { Inbound } from './receiver-ledger.ts'
 import type { Consent, Failure, OrderOutcome, OrderTerms } from './receiver-types.ts'
 import type { GivenOrder, WrittenRecord } from './written-places.ts'
+import { remember } from '../../lib/remember.ts'
 
 type Taken = Inbound<OrderTerms, OrderOutcome>
 
@@ -79,9 +80,7 @@ export class DesiredState<Terms extends OrderTerms, Receipt extends OrderOutcome
 
   /** Remembers an order that this member cannot take yet. */
   turnAway(record: Taken): void {
-    this.#turnedAway.delete(record.id)
-    this.#turnedAway.set(record.id, { ...record, isStanding: true, receipt: { status: 'failed', at: 0 } })
-    for (const oldest of this.#turnedAway.keys()) if (this.#turnedAway.size > MAX_TURNED_AWAY) this.#turnedAway.delete(oldest)
+    remember(this.#turnedAway, record.id, { ...record, isStanding: true, receipt: { status: 'failed', at: 0 } }, MAX_TURNED_AWAY)
   }
 
   /** The order is taken, or cancelled. */

@@ -8,6 +8,7 @@
  */
 import { limitFor } from '../../lib/priority.ts'
 import { assert } from '../../lib/assert.ts'
+import { remember } from '../../lib/remember.ts'
 import { rankOf } from '../order.ts'
 import { isLoss, wasTooLate } from '../receipt.ts'
 import { placesOf } from '../source-names.ts'
@@ -324,8 +325,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     const { id, request } = call
     this.#desired.forget(id, originOf(call))
     if (!this.#inbounds.has(id) && termOf(call) >= termOf(this.#earlyCancels.get(keyOf(call)) ?? call))
-      this.#earlyCancels.set(keyOf(call), call)
-    for (const oldest of this.#earlyCancels.keys()) if (this.#earlyCancels.size > MAX_EARLY_CANCELS) this.#earlyCancels.delete(oldest)
+      remember(this.#earlyCancels, keyOf(call), call, MAX_EARLY_CANCELS)
     const record = this.#recordOf(call)
     if (record === undefined) return void this.#context.outputs.push({ type: 'answer', request, result: {} })
     this.#cancelled.add(record)

@@ -6,6 +6,7 @@
  */
 import { outboundSiteOf } from '../../lib/site.ts'
 import { hashText } from '../../lib/text-hash.ts'
+import { remember } from '../../lib/remember.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { DEFAULT_BROADCAST_SETTINGS } from '../broadcast/broadcast-types.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
@@ -264,8 +265,7 @@ export class Vouching {
     }
     if (message.type !== 'query' || (message.name !== KEY_QUERIES.list && isKeyQuery(message))) return
     const { address, port } = this.#host.serf.self()
-    this.#askers.set(`${message.time} ${message.id}`, name)
-    if (this.#askers.size > MAX_ASKED) this.#askers.delete(this.#askers.keys().next().value!)
+    remember(this.#askers, `${message.time} ${message.id}`, name, MAX_ASKED)
     this.#host.deliver(encodeSerfMessage({ ...message, address, port, sourceNode: name }), true, now)
   }
 

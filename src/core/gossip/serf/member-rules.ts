@@ -21,6 +21,7 @@ import { DEFAULT_SWIM_LIMITS } from '../swim/swim-types.ts'
 import type { Verdict } from '../swim/verdict.ts'
 import { isLamportTime } from './lamport.ts'
 import { memberOf, newEntry, takeRecord, type Entry, type SerfState } from './serf-state.ts'
+import { remember } from '../../lib/remember.ts'
 
 interface RecentIntent {
   readonly type: 'join' | 'leave'
@@ -233,9 +234,7 @@ export class MemberRules {
     if (entry !== undefined) return time > entry.statusTime && entry
     const last = this.#recent.get(node)
     if (last !== undefined && time <= last.time) return false
-    this.#recent.delete(node)
-    this.#recent.set(node, { type, time, at: now, isStop })
-    if (this.#recent.size > this.#state.limits.maxIntents) for (const [oldest] of this.#recent) return this.#recent.delete(oldest)
+    remember(this.#recent, node, { type, time, at: now, isStop }, this.#state.limits.maxIntents)
     return true
   }
 

@@ -11,6 +11,7 @@
 import { digestBytes, sectionBytes } from './state-codec.ts'
 import type { DeltaSection, NodeDigest, StateMessage } from './state-messages.ts'
 import type { NodeMap } from './node-map.ts'
+import { remember } from '../../lib/remember.ts'
 
 interface Rumor {
   readonly node: string
@@ -53,12 +54,10 @@ export class Rumors {
     // A change that was pushed once is not merged into the next. A node that missed it sees the gap and asks.
     const waiting = before?.pushes === 0 ? before.from : undefined
     const first = from === undefined || waiting === undefined ? (from ?? waiting) : Math.min(from, waiting)
-    this.#rumors.delete(node)
-    this.#rumors.set(node, { node, from: first, roundsLeft: rounds, pushes: 0, heard: 0 })
-    if (this.#rumors.size <= this.#maxRumors) return
-    const [oldest] = this.#rumors.keys()
-    this.forget(oldest as string)
-    this.droppedCount++
+    remember(this.#rumors, node, { node, from: first, roundsLeft: rounds, pushes: 0, heard: 0 }, this.#maxRumors, (oldest) => {
+      this.forget(oldest.node)
+      this.droppedCount++
+    })
   }
 
   /** Another node has pushed the same news. */

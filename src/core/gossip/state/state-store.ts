@@ -6,6 +6,7 @@
  */
 import { utf8Decode, utf8Encode } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
+import { remember } from '../../lib/remember.ts'
 import { DigestTree, hashDigest, positionOf } from './digest-tree.ts'
 import { costBytes, NodeMap, type ApplyResult, type Change } from './node-map.ts'
 import { MAX_KEY_BYTES, MAX_NODE_NAME_BYTES, MAX_STATE_MESSAGE_BYTES, MAX_TTL_MS, MAX_VALUE_BYTES, MAX_VERSION } from './state-codec.ts'
@@ -168,12 +169,7 @@ export class StateStore {
     this.bytesHeld -= map.bytes
     this.#changed(map, changes)
     const { quarantineMs, maxQuarantined } = this.#settings
-    this.#quarantine.delete(node)
-    this.#quarantine.set(node, { generation: map.generation, until: now + quarantineMs })
-    if (this.#quarantine.size <= maxQuarantined) return
-    const [oldest] = this.#quarantine.keys()
-    this.#quarantine.delete(oldest as string)
-    this.droppedQuarantines++
+    remember(this.#quarantine, node, { generation: map.generation, until: now + quarantineMs }, maxQuarantined, () => this.droppedQuarantines++)
   }
 
   /** Lifts the quarantine of a node that is back. */

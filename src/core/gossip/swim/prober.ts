@@ -25,6 +25,7 @@ import { endpointKey } from './endpoint.ts'
 import { highestProtocol, recordOf, type Member } from './member-table.ts'
 import type { Ack, Endpoint, PacketMessage, Ping, StreamMessage } from '../codec/memberlist-messages.ts'
 import { hashUnits } from '../../lib/text-hash.ts'
+import { remember } from '../../lib/remember.ts'
 import { pingPatienceMs } from './profile.ts'
 import type { SwimState } from './swim-state.ts'
 import type { ProbeEvidence, ProbePath } from './verdict.ts'
@@ -326,8 +327,7 @@ export class Prober {
     if (probe.stream !== undefined) this.#state.emit({ type: 'close-stream', stream: probe.stream })
     this.#probes.delete(probe.sequence)
     const direct = probe.paths[0]!
-    if (direct.outcome === 'silent') this.#overdue.set(probe.sequence, direct)
-    if (this.#overdue.size > MAX_OVERDUE) this.#overdue.delete(this.#overdue.keys().next().value!)
+    if (direct.outcome === 'silent') remember(this.#overdue, probe.sequence, direct, MAX_OVERDUE)
   }
 
   #forget(member: Member): void {

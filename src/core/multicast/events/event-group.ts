@@ -10,6 +10,7 @@ import { nodeOf } from '../reach/reach-machine.ts'
 import type { ReachEntry } from '../reach/reach-types.ts'
 import { SequenceWindow } from '../reach/sequence-window.ts'
 import { decodeEventDatagram, encodeEventDatagram, eventOverheadBytes } from './event-datagram.ts'
+import { remember } from '../../lib/remember.ts'
 
 export interface EventGroupOptions {
   /** This node's name. */
@@ -132,12 +133,7 @@ export class EventGroup {
     let sender = this.#senders.get(node)
     if (sender !== undefined && run < sender.run) return false
     if (sender === undefined || run > sender.run) sender = { run, window: new SequenceWindow() }
-    this.#senders.delete(node)
-    this.#senders.set(node, sender)
-    for (const oldest of this.#senders.keys()) {
-      if (this.#senders.size <= this.#limits.maxSenders) break
-      this.#senders.delete(oldest)
-    }
+    remember(this.#senders, node, sender, this.#limits.maxSenders)
     return sender.window.accept(sequence)
   }
 }

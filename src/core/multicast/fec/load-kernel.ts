@@ -2,7 +2,7 @@
  * Loads the fastest kernel that this engine supports. The kernel does a session's work per packet and block: the erasure code and the
  * packets' authenticator (docs/specs/08-multicast-content.md §5, §6).
  */
-import { instantiateHere, type Instantiate } from '../../lib/web-assembly.ts'
+import { instantiateHere, type Instantiate } from '../../lib/runtime/web-assembly.ts'
 import type { ErasureCode } from '../packets/session-types.ts'
 import { plainErasureCode } from './plain-kernel.ts'
 import { loadSimdKernel } from './simd-kernel.ts'

@@ -13,7 +13,7 @@
  */
 import { fromHex } from '../../lib/bytes.ts'
 import { assert } from '../../lib/assert.ts'
-import type { Instantiate } from '../../lib/web-assembly.ts'
+import type { Instantiate } from '../../lib/runtime/web-assembly.ts'
 import type { ErasureCode } from '../packets/session-types.ts'
 import { checkDecode, checkEncode, invertPart, multiply, parityCoefficient } from './gf256.ts'
 import { MAX_SYMBOLS } from '../packets/symbol-set.ts'

@@ -4,7 +4,7 @@
  */
 import type { UserEventRecord } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 /** The most events that are remembered. The oldest is forgotten. */
 export const MAX_REMEMBERED: number = 1024

@@ -3,7 +3,7 @@
  * Source addresses can be forged, so the table is bounded and evicts the address that has been silent longest.
  */
 import { unreadableCause, type UnreadableCause } from '../../../../core/gossip/codec/unreadable.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 /** The most addresses that are remembered. */
 const MAX_SENDERS = 4096

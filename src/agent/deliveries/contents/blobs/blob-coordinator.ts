@@ -3,7 +3,7 @@
  * blob, or else to its reader. If there is neither, the caller gets the lease and reads the registry with its own credential.
  */
 import { deserialiseError, fail, serialiseError, type PolycastError } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { within } from '../../../base/waiting.ts'
 import { isLimited } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'

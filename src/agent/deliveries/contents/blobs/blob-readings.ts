@@ -19,7 +19,7 @@ import type { BlobRegister } from './blob-register.ts'
 import type { BlobOrder } from './blob-supply.ts'
 import type { KnownContents } from '../known-contents.ts'
 import type { Publication, ContentPublisher, Sealed } from '../content-publisher.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { loggable } from '../source-name.ts'
 

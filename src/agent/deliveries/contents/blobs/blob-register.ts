@@ -7,7 +7,7 @@
  */
 import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { DurableTable } from '../../../base/files/durable-table.ts'
 
 /** A blob that some member has whole. */

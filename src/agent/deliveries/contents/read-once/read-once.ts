@@ -11,7 +11,7 @@
  * | blob    | the caller, so its login stays with it    | always: a digest never changes       | blob-coordinator.ts  |
  * | tag     | the caller, which asks without any login  | if the read began after the question | query-coordinator.ts |
  */
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { onAbort } from '../../../base/waiting.ts'
 
 /** The rules for one caller. */

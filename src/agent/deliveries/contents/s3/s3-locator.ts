@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto'
 import { fail, isPolycastError } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { ListedOrder } from '../../../transfer/sources/kinds/listed-source.ts'
 import { AS_STORED } from '../../../transfer/sources/location.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'

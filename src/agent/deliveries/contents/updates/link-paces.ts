@@ -7,7 +7,7 @@
 import { readFile } from 'node:fs/promises'
 import { z } from 'zod'
 import { writeAside } from '../../../../outputs/disk/write-aside.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import { threadTimes } from '../../../transfer/data-plane/meters/cpu-times.ts'
 import type { ThreadTimes } from '../../../transfer/data-plane/meters/transfer-facts.ts'

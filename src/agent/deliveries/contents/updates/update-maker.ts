@@ -7,7 +7,7 @@ import type { Range } from '../../../../core/differences/difference-format.ts'
 import type { NoDifference } from '../../../../core/lib/difference-terms.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { isSameSecret } from '../../../base/keys/same-secret.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { pause, within } from '../../../base/waiting.ts'
 import type { PublishedContent } from '../../../transfer/data-plane/data-plane.ts'
 import type { Sample } from '../../../transfer/data-plane/version-operations.ts'
@@ -189,11 +189,10 @@ export class UpdateMaker {
   #updateOf(ids: Pair<string>): Update {
     const { versions, dataPlane } = this.#parts
     const update = this.#updates.get(keyOf(ids)) ?? { ids, comparison: versions.call('compare', ids), askedAt: new Map() }
-    const [oldest] = this.#updates.values()
-    remember(this.#updates, keyOf(ids), update, MAX_UPDATES)
-    // A difference that is in use stays until it is evicted.
-    if (oldest !== undefined && !this.#updates.has(keyOf(oldest.ids)))
+    remember(this.#updates, keyOf(ids), update, MAX_UPDATES, (oldest) => {
+      // A difference that is in use stays until it is evicted.
       oldest.published?.then(({ ticket }) => dataPlane.remove(ticket.swarmId)).catch(() => undefined)
+    })
     return update
   }
 

@@ -7,7 +7,7 @@
  */
 import { z } from 'zod'
 import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { pause } from '../../../base/waiting.ts'
 import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../../transfer/data-plane/data-plane.ts'

@@ -17,7 +17,7 @@
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
 import { isFault } from '../../../../core/delivery/fault.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { asPolycastError, fail, isPolycastError, withDamage } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'

@@ -5,7 +5,7 @@
  * replica answers both. All nodes lock in the order of the replicas' names, which rules out a deadlock. Locks are only in memory, because
  * they last for a few calls: afterwards the order's own copies tell that the id is taken.
  */
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { pause } from '../../../base/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { DELIVERY_LOCK, DELIVERY_UNLOCK } from './failover-messages.ts'

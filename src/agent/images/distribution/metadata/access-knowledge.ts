@@ -2,7 +2,7 @@
  * A node's knowledge of who may read private images, for the time when their registry is down (docs/specs/12-images.md §4). It is part of
  * image-knowledge.ts. Each list has a limit, and evicts its oldest entry first.
  */
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 /** A login that a registry has accepted. `hash` stands for user and password (known-logins.ts). */
 export interface KnownLogin {

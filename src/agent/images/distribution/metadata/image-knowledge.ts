@@ -5,7 +5,7 @@
  * Each list has a limit, and evicts its least recently used entry first. Pins, and the manifests that they list, stay.
  */
 import type { ImageSender } from '../../../deliveries/orders/image-kind.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { readManifest, type Descriptor, type OciManifest } from '../oci-manifest.ts'
 import { AccessKnowledge, type AccessRecord } from './access-knowledge.ts'
 import type { ImageOrigins } from '../image-schemas.ts'

@@ -19,7 +19,7 @@ import { isSameSecret } from '../../../base/keys/same-secret.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { Queues } from '../../../base/queues.ts'
 import { pause } from '../../../base/waiting.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { formatImage, isDigest, isRepositoryName, isTag, registryHost, repositoryAt } from '../reference.ts'
 import type { GivenOrder, ImagePulls, Pull } from './image-pulls.ts'
 

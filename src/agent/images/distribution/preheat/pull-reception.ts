@@ -1,6 +1,6 @@
 /** The receiver's side of the calls about pulls. It passes them to the deliveries, and runs the fetch that those ask for. */
 import { fail, serialiseError } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'

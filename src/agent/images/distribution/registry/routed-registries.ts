@@ -19,6 +19,7 @@ import {
   type RegistryQuestion,
 } from './registry-client.ts'
 import type { SeedRelay } from './seed-relay.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 export interface RegistriesOptions extends Omit<RegistryClientOptions, 'endpoint'> {
   readonly routes: Routes
@@ -124,13 +125,7 @@ export class Registries {
     const key = JSON.stringify(endpoint)
     const client =
       this.#clients.get(key) ?? new RegistryClient({ ...this.#options, tls: endpoint.tls, memberSources: endpoint.memberSources, endpoint })
-    this.#clients.delete(key)
-    this.#clients.set(key, client)
-    if (this.#clients.size > MAX_CLIENTS) {
-      const [oldest, unused] = this.#clients.entries().next().value!
-      this.#clients.delete(oldest)
-      unused.close()
-    }
+    remember(this.#clients, key, client, MAX_CLIENTS, (unused) => unused.close())
     return client
   }
 }

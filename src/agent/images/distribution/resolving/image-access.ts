@@ -11,7 +11,7 @@
  * private manifest is given only in a repository that has shown its bytes, and only to clients that this registry has accepted at this
  * node. For blobs see blob-orders.ts.
  */
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { EncodedManifest, KnownManifest, KnownReference, Target } from '../metadata/image-knowledge.ts'
 import { MAX_SHARED_CHARACTERS, type RegistryResponse } from '../registry/registry-response.ts'

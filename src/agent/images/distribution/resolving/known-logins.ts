@@ -6,7 +6,7 @@
  */
 import { scrypt } from 'node:crypto'
 import { Queues } from '../../../base/queues.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import type { KnownLogin } from '../metadata/access-knowledge.ts'
 import type { ImageBook } from '../metadata/image-book.ts'

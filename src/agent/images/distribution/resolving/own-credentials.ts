@@ -6,7 +6,7 @@
  * is public. The node asks for itself, because a member could otherwise declare a repository public.
  */
 import { isLoopback } from '../../../base/addresses.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Repository } from '../reference.ts'
 import { isOutage, type RegistryQueries } from '../registry/registry-queries.ts'

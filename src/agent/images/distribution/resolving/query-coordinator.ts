@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../../base/time/clock.ts'
 import { fail } from '../../../base/errors.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { pause } from '../../../base/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Reads } from '../../../deliveries/contents/read-once/read-once.ts'

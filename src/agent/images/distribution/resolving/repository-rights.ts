@@ -1,6 +1,6 @@
 /** Caches which credentials may read which repository, by the registry's last answers. Only a hash of each credential is kept. */
 import type { Clock } from '../../../base/time/clock.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { credentialKey, type Credential } from '../registry/credential.ts'
 
 /** How long a registry's answer stays valid, ms. */

@@ -10,7 +10,7 @@
  * each member asks for itself.
  */
 import { z } from 'zod'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import { within } from '../../../base/waiting.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'

@@ -6,7 +6,7 @@ import { hash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { SettingsInput } from '../../../../core/lib/mirror/registry-settings.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { lenientTextOf } from '../../../base/files/text-file.ts'
 

@@ -2,7 +2,7 @@
  * The rate of this node's last transfer to each member. It is measured from acknowledgements, without extra traffic. Only the time with
  * unacknowledged data counts, so a link that had little to carry does not look slow.
  */
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { LinkRate } from '../plane-types.ts'
 
 /** After this long without an acknowledgement, the next one begins a new transfer. */

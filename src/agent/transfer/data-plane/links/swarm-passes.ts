@@ -6,7 +6,7 @@
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { MAX_PROOFS, PROOF_BYTES } from '../../../../core/swarm/frames.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 /** Swarms whose passes are kept; the one that was used longest ago goes first. */
 const MAX_SWARMS = 16_384

@@ -1,6 +1,6 @@
 /** Describes this node's part in a swarm for the dashboard: its chunks, and the bytes that it has exchanged with each peer. */
 import type { Bitfield } from '../../../../core/lib/bitfield.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 import type { PeerExchange, SwarmDetail } from '../plane-types.ts'
 import type { Session } from '../sessions/session.ts'
 

@@ -12,7 +12,7 @@ import { canAffordDifferences, type DifferenceThreads } from '../../../../transf
 import { BlobLikeness } from './blob-likeness.ts'
 import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from '../blob-messages.ts'
 import { borrowedPieces, eagerPieces } from '../../pieces.ts'
-import { remember } from '../../../../base/remember.ts'
+import { remember } from '../../../../../core/lib/remember.ts'
 import type { Node } from '../../../../cluster/node/node.ts'
 import type { ContentPublisher } from '../../content-publisher.ts'
 

@@ -1,5 +1,5 @@
 /** Compares a blob with older ones by samples of their beginnings. Samples are cached, because the next build meets the same blobs. */
-import { remember } from '../../../../base/remember.ts'
+import { remember } from '../../../../../core/lib/remember.ts'
 import type { Node } from '../../../../cluster/node/node.ts'
 import { likeness, sampleBlob, type BlobSample } from '../../../../transfer/differences/blob-sample.ts'
 

@@ -5,7 +5,7 @@
  * Links differ, and so do layers: archives are rebuilt several times faster than text. So a rebuild is expected to be as fast as that of
  * the blob's last build.
  */
-import { remember } from '../../../../base/remember.ts'
+import { remember } from '../../../../../core/lib/remember.ts'
 
 /** Smaller blobs arrive too fast for a useful measurement, bytes. */
 const MIN_BYTES = 4 * 1024 * 1024
