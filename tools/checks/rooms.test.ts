@@ -101,6 +101,14 @@ test('files that import each other and crowded folders are named', () => {
   assert.match(shape(Object.fromEntries(Array.from({ length: 30 }, (_, index) => [`x/${index}`, []]))).join(), /^x has 30 source files/)
 })
 
+test('a circle is named even if it consists of a late import and a type', () => {
+  const imports = new Map([
+    ['x/a', importsOf("const { b } = await import('./b')")],
+    ['x/b', importsOf("import type { A } from './a'")],
+  ])
+  assert.deepEqual(complaintsAboutShape(imports), ['these files import each other: x/a, x/b'])
+})
+
 test('only the folder of fallbacks may judge an error by a missing call or by its words', () => {
   const guesses = [
     'if (isUnknownCall(error, CALL)) return',

@@ -119,15 +119,15 @@ export function complaintsAboutNames(files: readonly string[]): string[] {
   return [...complaints]
 }
 
-/** @returns a line for each folder with too many files, and for each circle of files. `imports` has those of each file. */
+/**
+ * @returns a line for each folder with too many files, and for each circle of files. `imports` has those of each file. Imports of types and
+ * `import()` count too: they cannot fail at the start, but a reader still has to know all files of a circle at once.
+ */
 export function complaintsAboutShape(imports: ReadonlyMap<string, readonly Import[]>): string[] {
   const sources = [...imports].filter(([file]) => !isForTests(file))
   const counts = new Map<string, number>()
   for (const [file] of sources) counts.set(path.dirname(file), (counts.get(path.dirname(file)) ?? 0) + 1)
-  const edges = sources.map(([file, found]) => {
-    const counted = found.filter(({ isDynamic }) => !isDynamic)
-    return [file, counted.map(({ specifier }) => path.join(path.dirname(file), specifier))] as const
-  })
+  const edges = sources.map(([file, found]) => [file, found.map(({ specifier }) => path.join(path.dirname(file), specifier))] as const)
   return [
     ...[...counts]
       .filter(([, count]) => count > MAX_FILES_IN_FOLDER)

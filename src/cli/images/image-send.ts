@@ -9,7 +9,7 @@ import { Context } from '../client/context.ts'
 import { failure, hasCode, INTERRUPTED } from '../client/failure.ts'
 import { scratchFolder } from '../client/scratch-folder.ts'
 import { sendWith, type SendOptions } from '../send/send.ts'
-import type { SshFlags } from '../ssh/program-ssh.ts'
+import type { SshFlags } from '../ssh/ssh-flags.ts'
 import { wordedForEngines } from './engine-failure.ts'
 
 type Wishes = NonNullable<SendOrder['asImage']>

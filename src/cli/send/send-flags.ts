@@ -2,7 +2,7 @@
  * The table of `send`'s flags: what each one does with agents, on the relayed way and on the direct way. `flag-rules.ts` makes the
  * refusals and the choice of the way from it, and `npm run docs` makes docs/reference/send-flags.md.
  */
-import type { SshFlags } from '../ssh/program-ssh.ts'
+import type { SshFlags } from '../ssh/ssh-flags.ts'
 import type { SendOptions } from './send.ts'
 
 /** A flag, by the name of its value. The omitted options are set by the code, and `rules` gathers the three flags of patterns. */

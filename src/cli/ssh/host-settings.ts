@@ -8,7 +8,7 @@ import { version } from '../package-version.ts'
 import { count, formatBytes, formatDuration, printable } from '../terminal/formatting.ts'
 import { listedTargets } from './listed-hosts.ts'
 import { passwordSettings } from './passwords.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 const CONNECT_TIMEOUT_MS = 20_000
 

@@ -12,7 +12,7 @@ import { failure } from '../client/failure.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
 import type { InventorySource } from '../../ssh/operator/ansible-programs.ts'
 import { findIgnoredVariable } from './ignored-variables.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 export interface Reading {
   readonly flag: '--ssh' | '--ssh-except'

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test, type TestContext } from 'node:test'
 import { listedTargets, scpArgumentOf, withScpDest } from './listed-hosts.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 const INVENTORY = {
   _meta: {

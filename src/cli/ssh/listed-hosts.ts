@@ -8,7 +8,7 @@ import { entriesOf, withoutComments } from '../arguments/saved-list.ts'
 import { failure } from '../client/failure.ts'
 import type { Inventory } from '../../ssh/operator/ansible-inventory.ts'
 import { pathIn, readHosts, type Reading } from './host-source.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 /** A host that is left out, and the place that names it. */
 type Exception = Pick<SshTarget, 'host'> & Partial<SshTarget> & { readonly where: string }

@@ -4,7 +4,7 @@ import { SharedPassword } from '../../ssh/operator/shared-password.ts'
 import { readInputFile } from '../arguments/input-file.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 interface Password {
   readonly text: string

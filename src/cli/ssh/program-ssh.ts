@@ -4,26 +4,6 @@ import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import { allowFlag } from '../arguments/allow-flag.ts'
 import { collect } from '../arguments/shared-flags.ts'
 
-export interface SshFlags {
-  readonly allow?: readonly Hazard[]
-  readonly ssh?: readonly string[]
-  readonly sshGroup?: readonly string[]
-  readonly sshExcept?: readonly string[]
-  readonly sudo?: boolean
-  readonly sudoUser?: string
-  readonly askPassword?: boolean
-  readonly passwordFile?: string
-  readonly sudoPasswordFile?: string
-  readonly sshCommand?: string
-  readonly sshWay?: string
-  readonly sshTimeout?: string
-  readonly sshCache?: string
-  readonly sshProgram?: readonly string[]
-  readonly sshClean?: boolean
-  readonly relayPort?: number
-  readonly hookTimeout?: string
-}
-
 const GROUP = 'Over ssh:'
 
 /** The hazards of every command that reads a list of hosts. */

@@ -1,7 +1,7 @@
 /** The advice for every error of a command with `--ssh`. It fits hosts without an agent, and proposes no flag that was given. */
 import type { ErrorBody } from '../../agent/base/errors.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 type Flags = SshFlags & { readonly release?: boolean }
 

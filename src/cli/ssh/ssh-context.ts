@@ -7,7 +7,7 @@ import { Context, type CommonOptions } from '../client/context.ts'
 import { asFailure, Failure, failure, INTERRUPTED } from '../client/failure.ts'
 import type { SendOptions } from '../send/send.ts'
 import { hostSettings } from './host-settings.ts'
-import type { SshFlags } from './program-ssh.ts'
+import type { SshFlags } from './ssh-flags.ts'
 
 export type Flags = SshFlags & CommonOptions & { readonly timeout?: string }
 

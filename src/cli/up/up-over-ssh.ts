@@ -7,7 +7,7 @@ import { readInput } from '../arguments/payload-input.ts'
 import { withContext, type Context } from '../client/context.ts'
 import { asFailure, explain, failure, hasCode, INTERRUPTED } from '../client/failure.ts'
 import { hostSettings } from '../ssh/host-settings.ts'
-import type { SshFlags } from '../ssh/program-ssh.ts'
+import type { SshFlags } from '../ssh/ssh-flags.ts'
 import { count, printable } from '../terminal/formatting.ts'
 
 const SOME_FAILED = 3

@@ -15,7 +15,7 @@ import { slowestFirst, transferMs } from './judging/scene.ts'
 import { findSubject, notFound, type Found } from './subjects.ts'
 import { MAX_TOLD_TRANSFERS, WHY_FACTS, type FactsAnswer, type FactsQuestion } from './why-calls.ts'
 import type { Gap, WhyQuestion } from './why-report.ts'
-import type { WhyParts } from './why-service.ts'
+import type { WhyParts } from './why-parts.ts'
 
 /** The slowest receivers that are asked, the sample of the others, and the members of the second round. */
 const MAX_SLOWEST = 16

@@ -4,7 +4,7 @@ import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-fa
 import { listAddresses } from '../../base/network/interfaces.ts'
 import type { Viewer } from '../../deliveries/orders/sight/viewers.ts'
 import { MAX_TOLD_TRANSFERS, type FactsAnswer, type FactsQuestion } from './why-calls.ts'
-import type { WhyParts } from './why-service.ts'
+import type { WhyParts } from './why-parts.ts'
 
 /** A member that is no seed is told of the deliveries that it has ordered. Of other transfers it gets only the link to itself. */
 export async function ownFacts(parts: WhyParts, { delivery, image, swarms = [] }: FactsQuestion, viewer?: Viewer): Promise<FactsAnswer> {

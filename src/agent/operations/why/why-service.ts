@@ -1,14 +1,7 @@
 /** The part of `polycast why` that every agent runs. It loads the rest when a user or another node asks. */
-import type { BoardParts } from '../board/board-sources.ts'
 import type { Asker } from '../../deliveries/orders/sight/viewers.ts'
-import type { Images } from '../../images/distribution/images.ts'
+import type { WhyParts } from './why-parts.ts'
 import type { WhyQuestion, WhyReport } from './why-report.ts'
-import type { Contents } from '../../deliveries/contents/contents.ts'
-
-export interface WhyParts extends BoardParts {
-  readonly contents: Pick<Contents, 'blobs'>
-  images(): Promise<Pick<Images, 'views'>>
-}
 
 export class WhyService {
   readonly #parts: WhyParts

@@ -169,7 +169,13 @@ export class StateStore {
     this.bytesHeld -= map.bytes
     this.#changed(map, changes)
     const { quarantineMs, maxQuarantined } = this.#settings
-    remember(this.#quarantine, node, { generation: map.generation, until: now + quarantineMs }, maxQuarantined, () => this.droppedQuarantines++)
+    remember(
+      this.#quarantine,
+      node,
+      { generation: map.generation, until: now + quarantineMs },
+      maxQuarantined,
+      () => this.droppedQuarantines++,
+    )
   }
 
   /** Lifts the quarantine of a node that is back. */
