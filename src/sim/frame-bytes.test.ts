@@ -15,7 +15,6 @@ test('a frame of ranges has the size that the encoder gives it', () => {
 
 test('an acknowledgement has the size that the encoder gives it', () => {
   const acks: LinkMessage[] = [
-    { type: 'ack', bytes: 1 },
     { type: 'ack', bytes: 1, at: 1 },
     { type: 'ack', bytes: 2 ** 32 - 1, at: 2 ** 32 - 1 },
   ]

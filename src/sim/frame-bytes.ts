@@ -7,7 +7,7 @@ import { encodeLinkFrame, type LinkMessage } from '../core/swarm/links/link-fram
 import type { Ranges } from '../core/swarm/ranges.ts'
 import { varintBytes } from '../core/wire/writer.ts'
 
-const TIMED_ACK_BYTES = encodeLinkFrame({ type: 'ack', bytes: 0, at: 0 }).length
+const ACK_BYTES = encodeLinkFrame({ type: 'ack', bytes: 0, at: 0 }).length
 
 /** The size of a frame about the content, with its header. */
 export function frameBytes(message: Exclude<SwarmMessage, { type: 'data' }>): number {
@@ -16,7 +16,7 @@ export function frameBytes(message: Exclude<SwarmMessage, { type: 'data' }>): nu
 
 /** The size of one of a link's own frames, with its header. */
 export function linkFrameBytes(message: LinkMessage): number {
-  return message.type === 'ack' && message.at !== undefined ? TIMED_ACK_BYTES : encodeLinkFrame(message).length
+  return message.type === 'ack' ? ACK_BYTES : encodeLinkFrame(message).length
 }
 
 function rangesBytes(ranges: Ranges): number {

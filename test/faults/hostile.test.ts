@@ -121,7 +121,7 @@ const faults: { name: string; bytes: () => Uint8Array[]; reason: RegExp }[] = [
   { name: 'a call that is not JSON', bytes: () => [hello(), frame(FRAME_TYPES.call, new Uint8Array([1, 1, 65, 1, 123]))], reason: /call/ },
   {
     name: 'an acknowledgement of nothing',
-    bytes: () => [hello(), frame(FRAME_TYPES.ack, new Uint8Array([0, 1, 0, 0]))],
+    bytes: () => [hello(), frame(FRAME_TYPES.ack, new Uint8Array([0, 1, 0, 0, 0, 0, 0, 0]))],
     reason: /acknowledged/,
   },
 ]

@@ -98,7 +98,7 @@ export interface PlanMessage {
   readonly parents: readonly number[]
   /** All peers that this peer should be connected to. */
   readonly peers: readonly PeerAddress[]
-  /** Set if the peers exchange runs by request, and the only parent is the origin. Older agents must not be sent it. */
+  /** Set if the peers exchange runs by request, and the only parent is the origin. */
   readonly mesh?: MeshTerms
 }
 
@@ -125,7 +125,7 @@ export interface AnnounceMessage {
   readonly slowPeers: readonly string[]
   /** Peers that can't be reached or were dropped. */
   readonly lostPeers: readonly string[]
-  /** The bytes that the peer has sent in a mesh. Older agents must not be sent it. */
+  /** The bytes that the peer has sent in a mesh. */
   readonly sentBytes?: number
   /** A neighbour that the plan places at another site, but that is as near as one at this site. It needs `sentBytes`. */
   readonly nearPeer?: string
@@ -178,15 +178,6 @@ export type SwarmMessage =
 
 const PART_KINDS: readonly ManifestPartKind[] = ['header', 'segment', 'seal', 'root', 'page']
 const WISHES: readonly CompressionWish[] = ['never', 'auto', 'always']
-
-/**
- * Removes the fields for a mesh, which an older agent cannot read. That agent still takes part in the mesh, because it requests the runs
- * that have no parent or are withheld.
- */
-export function withoutMesh(message: PlanMessage | AnnounceMessage): PlanMessage | AnnounceMessage {
-  const { mesh: _mesh, sentBytes: _sentBytes, nearPeer: _nearPeer, ...older } = { mesh: 0, sentBytes: 0, nearPeer: '', ...message }
-  return older
-}
 
 /** The type byte of a message's frame. */
 export function frameTypeOf(message: SwarmMessage): number {

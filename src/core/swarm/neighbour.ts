@@ -33,8 +33,6 @@ export class Neighbour {
   isOrigin = false
   /** The plan says that the neighbour is at another site. */
   isRemote = false
-  /** The neighbour runs an older version, which does not know meshes. */
-  isOlder = false
   /**
    * How many searches since the neighbour's last announcement found no run to request. A remote neighbour gets a second search, for further
    * copies.

@@ -165,7 +165,7 @@ class Player {
     if (subject === 'room') return this.#room(verb, Number(rest[0] ?? Infinity))
     if (verb === 'unread') return void this.#unreadUntil.set(subject, Number(rest[1]))
     if (verb === 'answers') return this.#handle({ type: 'heard', from: subject })
-    if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1`, isOlder: rest.includes('older') })
+    if (verb === 'up') return this.#handle({ type: 'neighbour-up', id: subject, address: `${subject}:1` })
     assert.equal(verb, 'down', `an event that there is: ${event}`)
     this.#handle({ type: 'neighbour-down', id: subject })
   }

@@ -8,9 +8,9 @@ import type { Ranges } from './ranges.ts'
 export type PeerInput =
   /**
    * A neighbour is connected, and both sides have opened a channel for the content. `address` is its swarm address, if known, which may be
-   * passed on to other peers. `tripMs` is the round trip of the empty connection, if known. With `isOlder` it does not know meshes.
+   * passed on to other peers. `tripMs` is the round trip of the empty connection, if known.
    */
-  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string; readonly tripMs?: number; readonly isOlder?: boolean }
+  | { readonly type: 'neighbour-up'; readonly id: string; readonly address?: string; readonly tripMs?: number }
   /** The connection ended or could not be made. */
   | { readonly type: 'neighbour-down'; readonly id: string }
   | { readonly type: 'message'; readonly from: string; readonly message: SwarmMessage }

@@ -290,10 +290,9 @@ export class SwarmPeer {
 
   // ---- neighbours ----
 
-  #neighbourUp({ id, address, tripMs = Infinity, isOlder = false }: Extract<PeerInput, { type: 'neighbour-up' }>, now: number): void {
+  #neighbourUp({ id, address, tripMs = Infinity }: Extract<PeerInput, { type: 'neighbour-up' }>, now: number): void {
     const neighbour = this.#neighbourhood.up(id, address, tripMs, now)
     if (neighbour === undefined) return
-    neighbour.isOlder = isOlder
     this.#state.pace.met(now)
     this.#subscribe(neighbour, now)
   }
@@ -524,9 +523,8 @@ export class SwarmPeer {
     this.#children = this.#children.filter((child) => child !== neighbour)
     if (mask !== 0) {
       this.#children.push(neighbour)
-      const { handOut, seeding } = this.#originFor(neighbour)
+      const { handOut } = this.#originFor(neighbour)
       if (handOut !== undefined) withhold(this.#state, handOut.released, neighbour)
-      if (neighbour.isOlder) seeding?.withhold(neighbour, seeding.released.ranges().flat())
     }
     neighbour.manifestFrom = manifestFrom
     if (manifestFrom >= 0) this.#manifest.sendTo(neighbour)

@@ -160,6 +160,8 @@ export function helloFrame(name: string, address: string): Uint8Array {
   hello.text(name)
   hello.text(address)
   hello.bytes(randomBytes(16))
+  hello.text('')
+  hello.varint(3)
   return frame(FRAME_TYPES.hello, hello.finish())
 }
 

@@ -3,7 +3,7 @@
  *
  * Acknowledgements should be rare, because each costs both sides as much as 64 KiB of data. But a sender whose window is full before one is
  * due waits for the receiver's timer. Only the sender knows its window, so it states it where the receiver's guess would be wrong. The
- * statement travels in the token of a ping, which older versions send back unread.
+ * statement travels in the token of a ping.
  */
 import { TOKEN_BYTES } from './link-frames.ts'
 

@@ -9,7 +9,7 @@ import { wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import { FRAME_HEADER_BYTES, FRAME_TYPES, MAX_ID_BYTES, writeFrameHeader } from '../frames.ts'
 
-/** The version that a hello begins with, and this node's highest. Version 2 has meshes and times of arrival, and 3 has compression. */
+/** A hello begins with the first number, and names the second as the highest version that its sender speaks. */
 export const PROTOCOL_VERSION = 1
 export const HIGHEST_VERSION = 3
 const INSTANCE_BYTES = 16
@@ -28,15 +28,15 @@ export interface Hello {
 
 export type LinkMessage =
   /**
-   * `meant` names the member expected at the other end; empty accepts any. It is undefined from older versions, which name no member and
-   * read no addressee in calls. With `lane` the connection is for the lanes' bundle of that token (docs/specs/25-links.md §2).
+   * `meant` names the member expected at the other end; empty accepts any. With `lane` the connection is for the lanes' bundle of that
+   * token (docs/specs/25-links.md §2).
    */
   | {
       readonly type: 'hello'
       readonly version: number
-      readonly highest?: number
+      readonly highest: number
       readonly self: Hello
-      readonly meant: string | undefined
+      readonly meant: string
       readonly lane?: string
     }
   /** Answers a hello with `lane`. No frame follows it: from here on the connection carries runs. */
@@ -44,11 +44,8 @@ export type LinkMessage =
   | { readonly type: 'bye'; readonly reason: string }
   /** The other side sends the token back. */
   | { readonly type: 'ping' | 'pong'; readonly token: Uint8Array }
-  /**
-   * Acknowledges the bytes of chunks that have come over the connection, modulo 2³². From version 2 on, `at` is when the last of them came,
-   * in ms modulo 2³².
-   */
-  | { readonly type: 'ack'; readonly bytes: number; readonly at?: number }
+  /** Acknowledges the bytes of chunks that have come over the connection. `at` is when the last of them came, in ms. Both are modulo 2³². */
+  | { readonly type: 'ack'; readonly bytes: number; readonly at: number }
 
 /** Whether frames of this type are a link's own. */
 export function isLinkFrame(frameType: number): boolean {
@@ -66,8 +63,8 @@ export function encodeLinkFrame(message: LinkMessage): Uint8Array {
       out.text(message.self.name)
       out.text(message.self.address)
       out.bytes(message.self.instance)
-      if (message.meant !== undefined) out.text(message.meant)
-      if (message.highest !== undefined || message.lane !== undefined) out.varint(message.highest ?? message.version)
+      out.text(message.meant)
+      out.varint(message.highest)
       if (message.lane !== undefined) out.text(message.lane)
       return frameOf(FRAME_TYPES.hello, out.finish())
     }
@@ -82,10 +79,10 @@ export function encodeLinkFrame(message: LinkMessage): Uint8Array {
     case 'pong':
       return frameOf(FRAME_TYPES[message.type], message.token)
     case 'ack': {
-      const length = message.at === undefined ? 4 : 8
+      const length = 8
       const frame = new Uint8Array(FRAME_HEADER_BYTES + length)
       writeFrameHeader(frame, 0, length, FRAME_TYPES.ack, 0)
-      for (let i = 0; i < length; i++) frame[FRAME_HEADER_BYTES + i] = (i < 4 ? message.bytes : message.at!) >>> (24 - 8 * (i % 4))
+      for (let i = 0; i < length; i++) frame[FRAME_HEADER_BYTES + i] = (i < 4 ? message.bytes : message.at) >>> (24 - 8 * (i % 4))
       return frame
     }
   }
@@ -105,9 +102,10 @@ export function decodeLinkBody(frameType: number, body: Uint8Array): LinkMessage
     case FRAME_TYPES.pong:
       return { type: frameType === FRAME_TYPES.ping ? 'ping' : 'pong', token: copyBytes(body.subarray(0, TOKEN_BYTES)) }
     default: {
-      const bytes = input.u32()
-      const ack = input.remaining === 4 ? { bytes, at: input.u32() } : { bytes }
-      return input.done() ? { type: 'ack', ...ack } : wireError('disconnect', 'an acknowledgement that is not understood')
+      const [bytes, at] = [input.u32(), input.u32()]
+      return !input.failed && input.done()
+        ? { type: 'ack', bytes, at }
+        : wireError('disconnect', 'an acknowledgement that is not understood')
     }
   }
 }
@@ -126,9 +124,9 @@ function readHello(input: Reader): LinkMessage | WireError {
   const name = input.text(MAX_ID_BYTES)
   const address = input.text(MAX_ID_BYTES)
   const instance = copyBytes(input.bytes(INSTANCE_BYTES))
+  const meant = input.text(MAX_ID_BYTES)
+  const highest = input.varint()
   if (input.failed) return wireError('disconnect', 'a hello that is not understood')
-  const meant = input.done() ? undefined : input.text(MAX_ID_BYTES)
-  const highest = input.done() ? {} : { highest: input.varint() }
   const lane = input.done() ? '' : input.text(MAX_ID_BYTES)
-  return { type: 'hello', version, ...highest, self: { name, address, instance }, meant, ...(lane === '' ? {} : { lane }) }
+  return { type: 'hello', version, highest, self: { name, address, instance }, meant, ...(lane === '' ? {} : { lane }) }
 }

@@ -57,14 +57,15 @@ class End implements LinkOutlet {
   }
 }
 
-function helloOf(name: string, meant?: string, version = 1): LinkMessage {
-  return { type: 'hello', version, self: { name, address: `${name}:1`, instance: new Uint8Array(16) }, meant }
+function helloOf(name: string, meant = '', version = 1, highest = 3): LinkMessage {
+  return { type: 'hello', version, highest, self: { name, address: `${name}:1`, instance: new Uint8Array(16) }, meant }
 }
 
 /** An end that received the other side's hello after `afterMs`. */
 function greeted(now: number, afterMs = 0): End {
   const end = new End('a', now - afterMs)
   end.hears(now, helloOf('b', ''))
+  end.said = []
   return end
 }
 
@@ -77,7 +78,7 @@ test('no more than the window is under way, and room is told once it is there ag
   assert.deepEqual(b.types(), [], 'one frame is not worth an acknowledgement yet')
   b.link.received(FRAME_BYTES, 1001)
   const [ack] = b.said
-  assert.deepEqual(ack, { type: 'ack', bytes: 2 * FRAME_BYTES })
+  assert.deepEqual(ack, { type: 'ack', bytes: 2 * FRAME_BYTES, at: 1001 })
   a.hears(1002, ack)
   assert.equal(a.rooms, 1)
 })
@@ -89,12 +90,12 @@ test('received bytes are acknowledged once after 40 ms, however few they are', (
   b.links.handleTimeout(1049)
   assert.deepEqual(b.types(), [])
   b.links.handleTimeout(1050)
-  assert.deepEqual(b.said.splice(0), [{ type: 'ack', bytes: 100 }])
+  assert.deepEqual(b.said.splice(0), [{ type: 'ack', bytes: 100, at: 1010 }])
   b.links.handleTimeout(1090)
   assert.deepEqual(b.types(), [])
 })
 
-test('a peer of a later version is told when its hello and its data arrived, and tells the round trip', () => {
+test('a peer is told when its hello and its data arrived, and tells the round trip', () => {
   const end = new End('a', 1000)
   end.said.length = 0
   end.link.handle({ ...helloOf('b', ''), highest: 9 } as LinkMessage, 1010)
@@ -104,7 +105,7 @@ test('a peer of a later version is told when its hello and its data arrived, and
     { type: 'ack', bytes: 2 * FRAME_BYTES, at: 1020 },
   ])
   end.link.handle({ type: 'ack', bytes: 0, at: 77 }, 1030)
-  assert.deepEqual([end.link.version, end.link.tripMs, greeted(1000).link.version], [3, 30, 1])
+  assert.equal(end.link.tripMs, 30)
 })
 
 test('a peer that answers slowly gets a longer timeout', () => {
@@ -157,13 +158,13 @@ test('the intended member is compared with the actual one, and the versions with
     [helloOf('b', 'c'), 'this is a, not c'],
     [helloOf('b', 'a'), ''],
     [helloOf('b'), ''],
-    [helloOf('b', '', 2), 'it speaks version 2 of the swarm protocol, this node version 1'],
+    [helloOf('b', '', 2), 'it speaks version 2 to 3 of the swarm protocol, this node version 3'],
+    [helloOf('b', '', 1, 2), 'it speaks version 1 to 2 of the swarm protocol, this node version 3'],
   ]
   for (const [hello, ended] of cases) {
     const a = new End('a', 0)
     a.hears(1, hello)
     assert.equal(a.ended, ended)
-    assert.equal(a.link.readsAddressee, ended === '' && hello.type === 'hello' && hello.meant !== undefined)
   }
 })
 

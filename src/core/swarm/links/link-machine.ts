@@ -54,11 +54,7 @@ export interface LinkIdentity {
 export class LinkMachine {
   readonly window: LinkWindow
   remote: Hello | undefined
-  /** Whether the other side reads the addressee in a call. Older versions treat an addressee as a fault. */
-  readsAddressee = false
-  /** The highest version that both sides speak. */
-  version: number = PROTOCOL_VERSION
-  /** The round trip of the hello, ms; Infinity if the other side does not tell. */
+  /** The round trip of the hello, ms; Infinity until the other side has sent its own. */
   tripMs: number = Infinity
   /** The token of the bundle that the connection is for, on both sides; undefined for a link. */
   lane: string | undefined
@@ -160,7 +156,7 @@ export class LinkMachine {
     if (this.isEnded || this.#unackedBytes === 0) return
     this.#unackedBytes = 0
     const bytes = this.#receivedDataBytes % 2 ** 32
-    this.#outlet.say(this.version < 2 ? { type: 'ack', bytes } : { type: 'ack', bytes, at: this.#receivedAt >>> 0 })
+    this.#outlet.say({ type: 'ack', bytes, at: this.#receivedAt >>> 0 })
   }
 
   // ---- out ----
@@ -202,26 +198,23 @@ export class LinkMachine {
     this.window.leave(now)
   }
 
-  #greeted({ version, highest = version, self: remote, meant, lane }: Extract<LinkMessage, { type: 'hello' }>, now: number): void {
+  #greeted({ version, highest, self: remote, meant, lane }: Extract<LinkMessage, { type: 'hello' }>, now: number): void {
     if (this.remote !== undefined) return this.end('it said hello twice', now)
-    if (version !== PROTOCOL_VERSION) {
-      return this.end(`it speaks version ${version} of the swarm protocol, this node version ${PROTOCOL_VERSION}`, now)
-    }
+    if (version !== PROTOCOL_VERSION || highest < HIGHEST_VERSION)
+      return this.end(`it speaks version ${version} to ${highest} of the swarm protocol, this node version ${HIGHEST_VERSION}`, now)
     const { name } = this.#identity.self
-    if (meant !== undefined && meant !== '' && meant !== name) return this.end(`this is ${name}, not ${meant}`, now)
-    this.readsAddressee = meant !== undefined
-    this.version = Math.min(highest, HIGHEST_VERSION)
-    if (this.version >= 2) this.tripMs = now - this.#openedAt
+    if (meant !== '' && meant !== name) return this.end(`this is ${name}, not ${meant}`, now)
+    this.tripMs = now - this.#openedAt
     this.lane ??= lane
     this.remote = remote
     this.#silence.answered(now)
     this.#outlet.onHello(remote)
     // The hello's time of arrival gives the other side the delay of the empty path.
-    if (this.version >= 2 && this.lane === undefined && !this.isEnded) this.#outlet.say({ type: 'ack', bytes: 0, at: now >>> 0 })
+    if (this.lane === undefined && !this.isEnded) this.#outlet.say({ type: 'ack', bytes: 0, at: now >>> 0 })
   }
 
-  #acknowledged(total: number, arrivedAt: number | undefined, now: number): void {
-    if (!this.#isTimed && total === 0 && arrivedAt !== undefined) {
+  #acknowledged(total: number, arrivedAt: number, now: number): void {
+    if (!this.#isTimed && total === 0) {
       this.#isTimed = true
       this.tripMs = now - this.#openedAt
       return this.window.greeted(this.#openedAt, arrivedAt, now)

@@ -24,8 +24,6 @@ interface PathOptions {
   readonly lanes?: number
   /** The queue that the kernel reports, ms. */
   readonly networkWaitMs?: number
-  /** The side that is of an older version, which neither states a window nor reads one. */
-  readonly older?: 'sender' | 'receiver'
 }
 
 class Path {
@@ -71,10 +69,9 @@ class Path {
     const ignore = (): void => undefined
     const say = (said: LinkMessage): void => {
       if (said.type === 'ack') this.#seen.acks++
-      const message = said.type === 'ping' && this.#options.older !== undefined ? { ...said, token: new Uint8Array(8) } : said
       this.#events.push(this.#now + this.#options.tripMs / 2, () => {
         other().heard(this.#now)
-        other().handle(message, this.#now)
+        other().handle(said, this.#now)
       })
     }
     const outlet = { say, onRoom: () => this.#fill(), onEnd: assert.fail, onHello: ignore, onAcknowledged: ignore, onSilence: ignore }
@@ -104,13 +101,11 @@ function settled(options: PathOptions, ms: number): Path {
 }
 
 test('a long path is full within a second, and its window stays near three times the bandwidth-delay product', () => {
-  for (const older of [undefined, 'receiver'] as const) {
-    const path = settled({ rate: FAST, tripMs: 80, ...(older === undefined ? {} : { older }) }, 1000)
-    assert.ok(path.run(200).used > 0.98)
-    const { used, mostBytes } = path.run(30_000)
-    assert.ok(used > 0.99, `${used} of the rate`)
-    assert.ok(mostBytes < 3.3 * FAST * 80, `${mostBytes} bytes under way`)
-  }
+  const path = settled({ rate: FAST, tripMs: 80 }, 1000)
+  assert.ok(path.run(200).used > 0.98)
+  const { used, mostBytes } = path.run(30_000)
+  assert.ok(used > 0.99, `${used} of the rate`)
+  assert.ok(mostBytes < 3.3 * FAST * 80, `${mostBytes} bytes under way`)
 })
 
 test('a window shrinks when its long path becomes slower', () => {
@@ -159,15 +154,9 @@ test('a small window does not keep waiting for the timer of the acknowledgements
 test('after a pause, a full window still grows', () => {
   const window = new LinkWindow({ minWindowBytes: 256 * KIB, maxWindowBytes: MIB }, new Uplink(() => undefined), () => undefined)
   window.sent(64 * KIB, 1000)
-  window.acknowledged(64 * KIB, 1100)
+  window.acknowledged(64 * KIB, 1100, 1050)
   for (const bytes of [64 * KIB, 64 * KIB]) window.sent(bytes, 9000)
   assert.equal(window.hasRoom(9000), false)
-  window.acknowledged(128 * KIB, 9100)
+  window.acknowledged(128 * KIB, 9100, 9050)
   assert.equal(window.sizeBytes, 192 * KIB)
-})
-
-test('a sender of an older version gets an acknowledgement for every MiB', () => {
-  const { used, bytesPerAck } = settled({ rate: FAST, tripMs: 0.2, maxWindowBytes: 2 * MIB, older: 'sender' }, 200).run(500)
-  assert.ok(used > 0.95, `${used} of the rate`)
-  assert.equal(Math.round(bytesPerAck / MIB), 1)
 })

@@ -159,7 +159,7 @@ export class LinkWindow implements UplinkUser {
    * Handles an acknowledgement of `total` bytes since the start, modulo 2³². `arrivedAt` is the time of their arrival on the receiver's
    * clock. Returns the new bytes, or -1 if that many were never sent.
    */
-  acknowledged(total: number, now: number, arrivedAt?: number): number {
+  acknowledged(total: number, now: number, arrivedAt: number): number {
     const bytes = (total - (this.#ackedBytes % 2 ** 32) + 2 ** 32) % 2 ** 32
     if (this.#ackedBytes + bytes > this.#handedBytes) return -1
     this.#ackedBytes += bytes
@@ -193,7 +193,7 @@ export class LinkWindow implements UplinkUser {
     this.#uplink.forget(this, now)
   }
 
-  #adapt(ackedBytes: number, arrivedAt: number | undefined, now: number): void {
+  #adapt(ackedBytes: number, arrivedAt: number, now: number): void {
     this.#measureRate(now)
     const frame = this.#takeAcknowledged()
     if (frame === undefined) return
@@ -212,7 +212,7 @@ export class LinkWindow implements UplinkUser {
     const uplinkWaitMs = this.#uplink.isRelaying(now) || this.connections > 1 ? Math.min(waitMs, this.networkWaitMs) : waitMs
     this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, uplinkWaitMs, Math.min(this.helloMs, delayMs), now)
     // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more bandwidth-delay product.
-    const returnWaitMs = arrivedAt === undefined ? 0 : Math.max(0, tripMs - waitMs - delayMs)
+    const returnWaitMs = Math.max(0, tripMs - waitMs - delayMs)
     const neededBytes = PRODUCTS * this.#path.bytes + rate * Math.min(delayMs, returnWaitMs) + this.#laneBytes(frame.bytes)
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
     // In trees, a wait in the child's own queue does not shrink the window. A parent that slowed down for it would hide the child's
@@ -232,10 +232,9 @@ export class LinkWindow implements UplinkUser {
 
   /**
    * How long a frame has waited in queues on its way there, as in LEDBAT (RFC 6817). The way back does not count, since a full uplink of
-   * the receiver says nothing about this node's. With an older agent only the round trip is known, and half of its wait is taken.
+   * the receiver says nothing about this node's.
    */
-  #waitMs(sentAt: number, arrivedAt: number | undefined, now: number): number {
-    if (arrivedAt === undefined) return (now - sentAt - this.#path.delayMs) / 2
+  #waitMs(sentAt: number, arrivedAt: number, now: number): number {
     const oneWayMs = (arrivedAt - Math.floor(sentAt)) | 0
     // The clocks may drift or jump, but the way there has never waited longer than the round trip.
     this.#leastOneWayMs = Math.max(Math.min(this.#leastOneWayMs, oneWayMs), oneWayMs - (now - sentAt))

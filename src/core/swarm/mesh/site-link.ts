@@ -123,8 +123,8 @@ export class SiteLink {
     // A strong supplier lets each gateway fetch first copies at its full rate. On a thin uplink, so many claims would only queue up.
     if (isOutbound && uplinkWaitMs > TURN_MS * this.#state.pace.stretch) return
     const ranges = this.#state.rangesOf(runs.filter((run) => !this.#isAtSite(run, now)))
-    for (const { id, isRemote, isOrigin, isOlder } of ranges.length > 0 ? this.#state.neighbours.values() : [])
-      if (!isRemote && !isOrigin && !isOlder && (!isOutbound || this.#gateways?.includes(id) !== false))
+    for (const { id, isRemote, isOrigin } of ranges.length > 0 ? this.#state.neighbours.values() : [])
+      if (!isRemote && !isOrigin && (!isOutbound || this.#gateways?.includes(id) !== false))
         this.#state.send(id, { type: 'withheld', ranges })
   }
 

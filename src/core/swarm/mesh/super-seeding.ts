@@ -11,7 +11,7 @@ import type { Announcements } from '../announcements.ts'
 import { THIN_SHARE } from '../judging/measures.ts'
 import type { Neighbour } from '../neighbour.ts'
 import type { PeerState } from '../peer-state.ts'
-import { mergeRanges, splitRanges, type Ranges } from '../ranges.ts'
+import { type Ranges } from '../ranges.ts'
 import { IDLE_SHARE } from '../suppliers.ts'
 import { NEW_PER_REPEAT } from '../trees/hand-out.ts'
 import { takeAsked, type ChunkRange } from '../upload.ts'
@@ -64,8 +64,6 @@ export class SuperSeeding {
   readonly #begun: WeakMap<Neighbour, number[]> = new WeakMap()
   /** The ranges that are handed out but not announced yet, oldest first. */
   readonly #hidden: (ChunkRange & { readonly at: number })[] = []
-  /** The ranges handed out since the last tick. */
-  readonly #untold: number[] = []
   /** The number of chunks that were handed out to trees. */
   readonly #treeChunks: number
   #releasedBelow = 0
@@ -205,7 +203,6 @@ export class SuperSeeding {
 
   #hide({ firstChunk, count }: ChunkRange, at: number): void {
     this.#hidden.push({ firstChunk, count, at })
-    this.#untold.push(firstChunk, count)
   }
 
   /** A neighbour has announced chunks. It may have whole runs that were not handed out. */
@@ -217,11 +214,6 @@ export class SuperSeeding {
         if (this.#state.hasAnnounced(neighbour, run)) this.#release(run * runChunks, runChunks, now)
       }
     }
-  }
-
-  /** Tells a subscriber of an older version which runs are withheld, since it would not request a run of its subscription otherwise. */
-  withhold({ id, isChild, isOlder }: Neighbour, ranges: Ranges): void {
-    if (isChild && isOlder) for (const part of splitRanges(ranges)) this.#state.send(id, { type: 'withheld', ranges: part })
   }
 
   tick(now: number): void {
@@ -239,12 +231,8 @@ export class SuperSeeding {
     const young = this.#hidden.findIndex(({ at }) => now - at < (spread < BEHIND_SHARE ? BEHIND_PATIENCE : 1) * this.#patienceMs)
     const due = this.#mayRepeat(now) && now - this.#multicastAt > MULTICAST_MS ? this.#hidden.splice(0, young < 0 ? Infinity : young) : []
     if (due.length > 0) this.#announcements.show(due.flatMap(({ firstChunk, count }) => [firstChunk, count]))
-    const withheld = mergeRanges(this.#untold.splice(0))
     let tripMs = Infinity
-    for (const neighbour of neighbours.values()) {
-      this.withhold(neighbour, withheld)
-      tripMs = Math.min(tripMs, neighbour.tripMs)
-    }
+    for (const neighbour of neighbours.values()) tripMs = Math.min(tripMs, neighbour.tripMs)
     this.#patienceMs =
       (hasNew ? pace.stretch : 1) * PATIENCE_MS + PATIENCE_TRIPS * (tripMs < Infinity ? tripMs : 0) + PATIENCE_RUN_MS * pace.slowness
   }

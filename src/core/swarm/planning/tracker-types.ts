@@ -76,7 +76,7 @@ export interface TrackerOptions {
   readonly runBytes: number
   /** The content is consumed while it is made. Trees have the least delay. */
   readonly isLive?: boolean
-  /** The swarm may become a mesh. The driver must then give the origin's peer each plan as `planned`, and older agents `withoutMesh`. */
+  /** The swarm may become a mesh. The driver must then give the origin's peer each plan as `planned`. */
   readonly canMesh?: boolean
   /** The shortest round trip to a peer that the connection has had, ms. Without it, each subnet stays a site of its own. */
   readonly pathMs?: (id: string) => number | undefined

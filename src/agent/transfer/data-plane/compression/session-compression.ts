@@ -63,7 +63,7 @@ export class SessionCompression {
   /** Tells a peer whether this node takes compressed runs. It has to precede the first subscription or request. */
   tell(link: Link): void {
     const { host, swarmId, view, peer } = this.#session
-    if (!link.readsCompression || peer.isDone || view.isLive || (view.manifest.expectedBytes ?? Infinity) < MIN_COMPRESSED_BYTES) return
+    if (peer.isDone || view.isLive || (view.manifest.expectedBytes ?? Infinity) < MIN_COMPRESSED_BYTES) return
     const isOff = !host.options.isCompressing || host.isUncompressed(swarmId)
     const wish = isOff ? 'never' : host.downloadLimit.bytesPerSec < CODEC_BYTES_PER_SEC ? 'always' : 'auto'
     link.send(swarmId, { type: 'compression', wish })
@@ -80,9 +80,7 @@ export class SessionCompression {
 
   /** Whether a peer may be sent compressed runs. */
   isAgreed(link: Link | undefined): boolean {
-    return (
-      link?.readsCompression === true && this.#session.host.options.isCompressing && (this.#wishes.get(link.name) ?? 'never') !== 'never'
-    )
+    return link !== undefined && this.#session.host.options.isCompressing && (this.#wishes.get(link.name) ?? 'never') !== 'never'
   }
 
   // ---- out ----

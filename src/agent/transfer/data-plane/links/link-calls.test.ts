@@ -21,13 +21,12 @@ async function open(t: TestContext, name: string): Promise<{ node: LinksNode; ca
   return { node, calls, called }
 }
 
-/** Encodes a call. Without `meant` it has no addressee, as in earlier versions. */
-function callBody(id: number, meant?: string): Uint8Array {
+function callBody(id: number, meant: string): Uint8Array {
   const body = new Writer(64)
   body.varint(id)
   body.text('do')
   body.text('null')
-  if (meant !== undefined) body.text(meant)
+  body.text(meant)
   return body.finish()
 }
 
@@ -43,19 +42,6 @@ test('a call names its recipient, and any other node refuses it', async (t) => {
   assert.deepEqual(b.called, ['do by a'], 'it was not carried out')
 })
 
-test('versions that know no addressee call, and are called, as before', async (t) => {
-  const [a, b] = [await open(t, 'a'), await open(t, 'b')]
-  const link = await a.node.links.dial(b.node.address)
-  const replies: Buffer[] = []
-  a.node.onCall = (_link, _frameType, body) => replies.push(body)
-  link.sendCall(FRAME_TYPES.call, callBody(7))
-  await until('b answers', () => replies.length === 1)
-  assert.deepEqual(b.called, ['do by a'])
-  const old = { name: 'old', readsAddressee: false, sendCall: (_type: number, body: Uint8Array) => replies.push(Buffer.from(body)) }
-  void a.calls.call(old as unknown as Link, 'do', null, signal)
-  assert.deepEqual(replies[1], Buffer.from(callBody(1)))
-})
-
 test('a call that is for nobody any more ends with its link', async (t) => {
   const [a, b] = [await open(t, 'a'), await open(t, 'b')]
   b.node.onCall = () => undefined
@@ -67,7 +53,7 @@ test('a call that is for nobody any more ends with its link', async (t) => {
 
 test('a call of the data plane that gets no answer names the member that is silent', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
-  const link = { remote: { address: 'b:1' }, sendCall: () => undefined } as unknown as Link
+  const link = { name: 'b', remote: { address: 'b:1' }, sendCall: () => undefined } as unknown as Link
   const asked = new LinkCalls('a', () => Promise.resolve()).ask(link, 'swarm.close', { frames: 0 })
   t.mock.timers.tick(10_000)
   t.mock.timers.reset()

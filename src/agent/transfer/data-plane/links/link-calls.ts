@@ -68,7 +68,7 @@ export class LinkCalls {
     body.varint(id)
     body.text(method)
     body.text(JSON.stringify(params ?? null))
-    if (link.readsAddressee) body.text(link.name)
+    body.text(link.name)
     const encoded = body.finish()
     if (encoded.length > MAX_CALL_BODY_BYTES) return Promise.reject(fail('internal', { reason: `a call of ${encoded.length} bytes` }))
     if (signal.aborted) return Promise.reject(signal.reason as Error)
@@ -96,7 +96,7 @@ export class LinkCalls {
     if (frameType === FRAME_TYPES.call) {
       const method = input.text(MAX_METHOD_BYTES)
       const params = parseJson(input.text(MAX_CALL_BODY_BYTES))
-      const meant = input.done() ? this.#self : input.text(MAX_NAME_BYTES)
+      const meant = input.text(MAX_NAME_BYTES)
       if (input.failed || !input.done() || params === undefined) return link.close('its call is not understood')
       const from = callerOf(link.name, link.remote!.address, link.peer?.identity)
       const maxRunning = method === FORWARD_CALL || from.hasSeedRole === true ? MAX_FORWARDED_PER_LINK : MAX_RUNNING_PER_LINK

@@ -10,7 +10,7 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { connect, TLSSocket } from 'node:tls'
-import { encodeLinkFrame, PROTOCOL_VERSION, type LinkMessage } from '../../../../core/swarm/links/link-frames.ts'
+import { encodeLinkFrame, HIGHEST_VERSION, PROTOCOL_VERSION, type LinkMessage } from '../../../../core/swarm/links/link-frames.ts'
 import { serverNameOf } from '../../../base/addresses.ts'
 import { isPolycastError } from '../../../base/errors.ts'
 import { JOIN_PROTOCOL } from '../../../base/certificates/join-protocol.ts'
@@ -28,6 +28,7 @@ export type Purpose = keyof typeof PROTOCOLS
 const ANONYMOUS: LinkMessage = {
   type: 'hello',
   version: PROTOCOL_VERSION,
+  highest: HIGHEST_VERSION,
   self: { name: 'an agent that takes encrypted connections alone', address: '', instance: new Uint8Array(16) },
   meant: '',
 }
@@ -114,7 +115,7 @@ export class LinkSeal {
     const socket = connect({
       ...target,
       secureContext: check.context(),
-      // The usual protocol is always offered too. Without it, an older agent would end the handshake before showing its name.
+      // The usual protocol is always offered too. Without it, an agent that lacks the purpose would end the handshake before showing its name.
       ALPNProtocols: [...new Set([mayLeaveTls ? EXIT_PROTOCOL : PROTOCOLS[purpose], PROTOCOLS.link])],
       rejectUnauthorized: false,
       // Certificates name members, and not their addresses.
@@ -153,7 +154,7 @@ export class LinkSeal {
       const { name: found } = peer.identity
       if (name !== undefined && found !== name) throw new Error(`${found} answers there, not ${name}`)
       if (socket.alpnProtocol === PROTOCOLS[purpose]) return { socket, peer }
-      throw new Error(`${found} takes no outbound members: upgrade it to Polycast 0.4.0 or later`)
+      throw new Error(`${found} takes no outbound members`)
     } catch (error) {
       if (!socket.writableEnded) socket.destroy()
       throw error

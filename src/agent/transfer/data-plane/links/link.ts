@@ -199,21 +199,6 @@ export class Link implements LinkOutlet {
     if (!this.#isHelloDue) this.#machine.start()
   }
 
-  /** Whether the other side reads the addressee of a call. Earlier versions treat that field as an error. */
-  get readsAddressee(): boolean {
-    return this.#machine.readsAddressee
-  }
-
-  /** Whether the other side reads the fields of a mesh in plans and announcements. Earlier versions treat them as an error. */
-  get readsMesh(): boolean {
-    return this.#machine.version >= 2
-  }
-
-  /** Whether the other side reads the frame `compression`. */
-  get readsCompression(): boolean {
-    return this.#machine.version >= 3
-  }
-
   /** The round trip of the hello, ms; Infinity if it is unknown. */
   get tripMs(): number {
     return this.#machine.tripMs

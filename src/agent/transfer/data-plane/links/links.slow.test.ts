@@ -88,8 +88,9 @@ test('the window of a slow link shrinks to one second of data, and that of a qui
       for (; link.hasRoom(); sent += 8 * 1024) link.sendData(SWARM, 0, 1, new Payload(Buffer.alloc(8 * 1024)))
     }
     const acknowledge = async (bytes: number): Promise<void> => {
-      const body = Buffer.alloc(4)
+      const body = Buffer.alloc(8)
       body.writeUInt32BE((acked += bytes))
+      body.writeUInt32BE(time, 4)
       socket.write(frame(FRAME_TYPES.ack, body))
       await until('the acknowledgement came', () => link.heardAt === time)
     }
@@ -346,7 +347,7 @@ test('when a frame arrives slowly, its rest is read in one go, but a fast frame 
 
 test('a hello with extra bytes at its end is accepted, because later versions may add fields', async (t) => {
   const node = await LinksNode.open(t, 'n')
-  const body = Buffer.concat([hello('later').subarray(8), Buffer.from([0, 2, 0xff, 0xff])]) // nobody is meant; version 2; something else
+  const body = Buffer.concat([hello('later').subarray(8), Buffer.from([0, 0xff, 0xff])]) // no lane; something else
   const socket = await speakTo(node, t, frame(FRAME_TYPES.hello, body), open)
   await until('it is known', () => node.last?.name === 'later')
   socket.write(encodeFrame(3, { type: 'have', ranges: [0, 1] }))
@@ -366,7 +367,7 @@ const cases: [what: string, bytes: Uint8Array[], reason: RegExp][] = [
   ['nonsense about a content', [hello('x'), open, frame(FRAME_TYPES.have, Buffer.from([9, 0xff]), 3)], /it sent /],
   [
     'an acknowledgement of what it was never sent',
-    [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([0, 0, 9, 9]))],
+    [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([0, 0, 9, 9, 0, 0, 0, 0]))],
     /more than it was sent/,
   ],
   ['an acknowledgement without a number', [hello('x'), frame(FRAME_TYPES.ack, Buffer.from([1]))], /acknowledgement that is not understood/],

@@ -22,7 +22,7 @@ class End {
   delayMs = 80
   queueMs = 0
   hasBbr = false
-  isOlder = false
+  isRefusing = false
   isInSwarm = true
   calls = 0
   sentBytes = 0
@@ -32,7 +32,7 @@ class End {
     this.node = node
     const calls = new LinkCalls(name, async (_method, params, _from, link) => {
       this.calls++
-      if (this.isOlder) throw new Error('an unknown call')
+      if (this.isRefusing) throw new Error('a refusal')
       return this.paths.serve(Object(params) as object, link)
     })
     this.paths = new LongPaths(
@@ -148,9 +148,9 @@ test('no parallel connections are requested on a short path, behind a queue, wit
   }
 })
 
-test('an older receiver gets all runs on the link, and is not asked again at once', async (t) => {
+test('a receiver that refuses the call gets all runs on the link, and is not asked again at once', async (t) => {
   const [sender, receiver] = await linked(t)
-  receiver.isOlder = true
+  receiver.isRefusing = true
   await sender.sendMany()
   await sender.sendMany()
   assert.deepEqual([receiver.calls, receiver.node.links.count, receiver.node.receivedBytes], [1, 1, sender.sentBytes])

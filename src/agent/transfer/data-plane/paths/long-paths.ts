@@ -87,7 +87,7 @@ export class LongPaths implements PathHost {
     if (count === 0 || isSpliced || this.#failedPeers.has(link.name) || this.#kernel.ignoresLoss(link.fd)) return
     const token = randomBytes(TOKEN_BYTES).toString('hex')
     const done = this.#expect(token, link, count, path)
-    // An older agent answers with an error.
+    // The other end may have left the swarm.
     const isAccepted = await this.#host.calls.ask(link, 'swarm.parallel', { token, count }).catch(() => false)
     if (isAccepted === true) this.#dial(token, link, count)
     else this.#openings.get(token)?.onDone()

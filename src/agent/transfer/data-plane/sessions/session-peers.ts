@@ -3,7 +3,7 @@
  * announced themselves. It turns their messages and the ends of their links into inputs of the machines.
  */
 import { Random } from '../../../../core/lib/random.ts'
-import { withoutMesh, type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import type { Fault, Probe, TrackerInput, TrackerOutput, Verdict } from '../../../../core/swarm/planning/tracker-types.ts'
@@ -143,7 +143,7 @@ export class SessionPeers {
     const address = link.remote?.address ?? ''
     // The side that was dialled may have had the hello at once, and then has not measured the round trip yet.
     const tripMs = Math.max(link.tripMs, link.pathMs ?? 0)
-    const up = { type: 'neighbour-up', id: link.name, tripMs, isOlder: !link.readsMesh } as const
+    const up = { type: 'neighbour-up', id: link.name, tripMs } as const
     peer.handle(isOutboundAddress(address) ? { ...up, address } : up, host.now())
   }
 
@@ -178,8 +178,7 @@ export class SessionPeers {
     const { host, swarmId, peer } = this.#session
     switch (output.type) {
       case 'plan': {
-        const link = this.#tracked.get(output.to)
-        link?.send(swarmId, link.readsMesh ? output.message : withoutMesh(output.message))
+        this.#tracked.get(output.to)?.send(swarmId, output.message)
         return peer.handle({ type: 'planned', to: output.to, plan: output.message, rank: output.rank }, host.now())
       }
       case 'send': {
@@ -192,7 +191,7 @@ export class SessionPeers {
         return this.#session.priorities.forget(link)
       }
       case 'announce':
-        return this.contact.link?.send(swarmId, this.contact.link.readsMesh ? output.message : withoutMesh(output.message))
+        return this.contact.link?.send(swarmId, output.message)
       case 'uploadable': {
         const link = this.#links.get(output.to)
         if (link === undefined) return
@@ -208,7 +207,7 @@ export class SessionPeers {
         host.counts['swarm.droppedPeers']++
         host.log('warn', `peer ${id} was dropped: ${reason}`, { logCode: 'peer-dropped', peer: id, content: swarmId, reason })
         const tracker = this.contact.link
-        // An older tracker does not know the call, and any tracker may be gone. This node has dropped the peer either way.
+        // The tracker may be gone. This node has dropped the peer either way.
         if (output.hasSentWrongBytes && tracker !== undefined && tracker.name !== id)
           host.calls.ask(tracker, 'swarm.accuse', { swarmId, peer: id }).catch(() => undefined)
         return this.#links.get(id)?.close(reason)
@@ -299,7 +298,7 @@ export class SessionPeers {
   async #probe({ to, bytes }: Probe): Promise<void> {
     const link = this.#tracked.get(to)
     const asked = link && this.#session.host.calls.ask(link, 'swarm.probe', { padding: ' '.repeat(bytes) })
-    // An older agent does not know the call, and any peer may be gone.
+    // The peer may be gone.
     const canTakeMore = (await asked?.catch(() => false)) === true
     if (!this.#session.isEnded) this.#track({ type: 'probed', from: to, canTakeMore })
   }

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net'
 import type { TestContext } from 'node:test'
 import { FRAME_TYPES, writeFrameHeader, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { Writer } from '../../../../core/wire/writer.ts'
-import { PROTOCOL_VERSION } from '../../../../core/swarm/links/link-frames.ts'
+import { HIGHEST_VERSION, PROTOCOL_VERSION } from '../../../../core/swarm/links/link-frames.ts'
 import { ManualClock } from '../../../base/testing/manual-clock.ts'
 import type { TrustMaterial } from '../../../base/certificates/material.ts'
 import type { Link } from '../links/link.ts'
@@ -92,14 +92,15 @@ export function frame(frameType: number, body: Uint8Array, channel: number = 0):
   return bytes
 }
 
-/** The first frame of a node with this name. Without `meant` it has no addressee, as in earlier versions. */
-export function hello(name: string, version: number = PROTOCOL_VERSION, meant?: string): Buffer {
+/** The first frame of a node with this name. */
+export function hello(name: string, version: number = PROTOCOL_VERSION, meant = ''): Buffer {
   const body = new Writer(64)
   body.varint(version)
   body.text(name)
   body.text('127.0.0.1:1')
   body.bytes(Buffer.alloc(16, name))
-  if (meant !== undefined) body.text(meant)
+  body.text(meant)
+  body.varint(HIGHEST_VERSION)
   return frame(FRAME_TYPES.hello, body.finish())
 }
 
