@@ -1,7 +1,8 @@
 /** action.yml against real sshds. The test stands in for GitHub's runner; test/packages/pipelines.test.ts runs the action under act. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { hash } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -101,6 +102,32 @@ test("actionlint accepts the manual's workflow, and compares its inputs with the
   }
   await lint(WORKFLOW)
   await assert.rejects(lint(WORKFLOW.replace('destination:', 'target:')), /input "target" is not defined/)
+})
+
+test("a runner with an older Node gets Node 26 for the command alone, if the download has the site's sum", needs('curl'), async (t) => {
+  const folder = mkdtempSync(path.join(tmpdir(), 'polycast-action-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const at = (name: string): string => path.join(folder, name)
+  const name = `node-v26.1.0-${process.platform}-${process.arch}.tar.gz`
+  await putFile(at('bin/node'), '#!/bin/sh\necho v22.24.0\n', 0o755)
+  for (const program of ['node', 'npm']) await putFile(at(`top/bin/${program}`), '#!/bin/sh\necho v26.1.0\n', 0o755)
+  for (const tool of ['bash', 'curl', 'grep', 'gzip', 'chmod', 'mktemp', 'rm', 'sed', 'sha256sum', 'tar', 'tr', 'uname'])
+    symlinkSync(pathOf(tool), at(`bin/${tool}`))
+  mkdirSync(at('latest-v26.x'))
+  await runProgram('tar', ['-czf', `latest-v26.x/${name}`, 'top'], { cwd: folder })
+  const job = { GITHUB_ACTION_PATH: ROOT, GITHUB_PATH: at('path'), RUNNER_TEMP: folder }
+  const options = { env: { ...job, PATH: at('bin'), NODEJS_ORG_MIRROR: `file://${folder}` }, encoding: 'utf8' } as const
+  const provide = (sums: string): string => {
+    writeFileSync(at('latest-v26.x/SHASUMS256.txt'), sums)
+    const { status, stdout } = spawnSync(at('bin/bash'), stepsFor({})[0]!.command.slice(1), options)
+    return `${status} ${stdout}`
+  }
+  assert.match(provide(''), /^1 ::error::.* cannot download Node .*setup-node/)
+  assert.match(provide(`${hash('sha256', 'other')}  ${name}\n`), /^1 ::error::.* is damaged/)
+  assert.match(provide(`${hash('sha256', readFileSync(at(`latest-v26.x/${name}`)))}  ${name}\n`), /^0 /)
+  const added = readFileSync(at('path'), 'utf8').trim()
+  assert.equal(spawnSync(path.join(added, 'polycast'), options).stdout, 'v26.1.0\n')
+  assert.deepEqual(readdirSync(added), ['polycast'])
 })
 
 test('the action delivers to real sshds', WITH_HOSTS, async (t) => {

@@ -13,9 +13,10 @@ const { engines, devEngines, devDependencies } = JSON.parse(textOf('package.json
   devDependencies: Record<string, string>
 }
 
-test('package.json, the installer and the workflow name the required Node', () => {
+test('package.json, the installer, the action and the workflow name the required Node', () => {
   assert.deepEqual([engines.node, devEngines.runtime.version], [`>=${REQUIRED_NODE}`, `>=${REQUIRED_NODE}`])
   assert.ok(textOf('deploy/install.sh').includes(`Node ${REQUIRED_NODE} or newer`))
+  assert.ok(textOf('deploy/action/provide.sh').includes(`\nrequired=${REQUIRED_NODE}\n`))
   assert.ok(textOf('.github/workflows/ci.yml').includes(`NODE: '${REQUIRED_NODE}'`))
 })
 
