@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { shippedFiles } from '../../tools/packaging/npm-package.ts'
+import { shippedFiles, shippedPage } from '../../tools/packaging/npm-package.ts'
 
 const ROOT = path.join(import.meta.dirname, '../../..')
 
@@ -35,6 +35,21 @@ test('the package has no test and no helper of tests, and has the page of the da
     (file.endsWith('.js') && /from ['"](?:node:test|fast-check|.*\/testing\/.*)['"]/.test(readFileSync(path.join(ROOT, file), 'utf8')))
   assert.deepEqual(files.filter(isForTests), [])
   assert.ok(files.includes('dist/dashboard/page/index.html'))
+})
+
+test('the package has the manual without specifications and decisions, and no link leads out of it', () => {
+  assert.deepEqual(
+    files.filter((file) => /^docs\/(?:specs|decisions)\//.test(file)),
+    [],
+  )
+  const pages = files.filter((file) => /^(?:docs\/.*|README)\.md$/.test(file))
+  assert.ok(pages.includes('docs/tour.md'))
+  const dangling = pages.flatMap((page) =>
+    [...shippedPage(ROOT, page, files).matchAll(/\]\(([^):#\s]+)[#)]/g)]
+      .map(([, link]) => path.join(path.dirname(page), link!))
+      .filter((target) => existsSync(path.join(ROOT, target)) && !files.some((file) => file.startsWith(target))),
+  )
+  assert.deepEqual(dangling, [])
 })
 
 test('the package has each module that its entries lead to, and no other', () => {

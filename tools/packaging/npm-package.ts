@@ -4,7 +4,7 @@
  * The package has no scripts. npm rebuilds a git dependency that has `build` or `prepare`, and in a global installation that leaves a dead
  * link instead of the command (npm/cli#8440).
  */
-import { chmodSync, copyFileSync, existsSync, mkdirSync, statSync } from 'node:fs'
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import ignore from 'ignore'
 import { filesBelow, putFile, readJson } from './file-tree.ts'
@@ -20,6 +20,7 @@ export interface Manifest {
 
 /** Files of editors and other tools, which npm leaves out too. */
 const LITTER = ['.*', '*.orig']
+const RELATIVE_LINK = /!?\[([^[\]]*)\]\(([^):#\s]+)(?:#[^)\s]*)?\)/g
 
 /**
  * The files that package.json says to ship, without the compiler's leftovers of deleted sources. Relative to `root`, and sorted.
@@ -42,16 +43,27 @@ export async function shippedFiles(root: string): Promise<string[]> {
 /** Copies the package from a built clone into `folder`. */
 export async function stagePackage(root: string, folder: string): Promise<void> {
   const manifest = await readJson<Manifest>(path.join(root, 'package.json'))
+  const files = await shippedFiles(root)
   // For thousands of small files, synchronous calls take a small part of the CPU.
-  for (const file of await shippedFiles(root)) {
+  for (const file of files) {
     const copy = path.join(folder, file)
     mkdirSync(path.dirname(copy), { recursive: true })
-    copyFileSync(path.join(root, file), copy)
+    if (file.endsWith('.md') && !file.startsWith('dist/')) writeFileSync(copy, shippedPage(root, file, files))
+    else copyFileSync(path.join(root, file), copy)
     chmodSync(copy, file === path.normalize(manifest.bin.polycast) ? 0o755 : 0o644)
   }
   // The folder has only the files to ship. With `files`, npm would match each against all rules, also in an installation from a tag.
   const shipped = { ...manifest, files: undefined, scripts: undefined, devDependencies: undefined }
   await putFile(path.join(folder, 'package.json'), `${JSON.stringify(shipped, undefined, 2)}\n`)
+}
+
+/** A page of the manual as it is shipped. A link to a file that is not among `files` becomes text with that file's path. */
+export function shippedPage(root: string, page: string, files: readonly string[]): string {
+  return readFileSync(path.join(root, page), 'utf8').replaceAll(RELATIVE_LINK, (link, text: string, target: string) => {
+    const file = path.join(path.dirname(page), target).replace(/\/$/, '')
+    const isShipped = files.some((one) => one === file || one.startsWith(`${file}/`))
+    return isShipped || !existsSync(path.join(root, file)) ? link : `${text} (\`${file}\` in the repository)`
+  })
 }
 
 /** Packs a staged package into the folder `out`, and returns the tarball's path. */
