@@ -189,6 +189,7 @@ test('each kind of failure has its exit code and its message', async (t) => {
     [['members', '--api', 'ftp://x'], 2, /is not an address/],
     [['members', '--token-file', '/none\nn1: done'], 2, /--token-file \/none\\nn1: done cannot be read/],
     [['members', '--x\nn1: done'], 2, /unknown option '--x\\nn1: done'\n/],
+    [['members', 'a', 'secret.\nword'], 2, /Expected 0 arguments but got 2\.\n\(see/],
     [['unknown'], 2, /unknown command/],
     [['content'], 2, /Usage: polycast content/],
     [[], 2, /Usage: polycast/],

@@ -34,8 +34,7 @@ async function main(argv: readonly string[]): Promise<void> {
   endQuietlyWithoutReader(() => running !== undefined && outlivesReader(running))
   finishShortWrites()
   const isAgent = argv[2] === 'agent'
-  // Only a Node that can replace its program takes upgrades.
-  if (isAgent && 'execve' in process) await (await import('../agent/operations/startup/hand-over.ts')).handOver(argv.slice(3), version())
+  if (isAgent) await (await import('../agent/operations/startup/hand-over.ts')).handOver(argv.slice(3), version())
   if (isAgent) await requireHash()
   try {
     const program = await createProgram(isAgent || (argv[2] === 'help' && argv[3] === 'agent'))
@@ -61,11 +60,12 @@ async function main(argv: readonly string[]): Promise<void> {
 
 /**
  * Escapes Commander's error message, which quotes the user's arguments verbatim. Only Commander's own newlines are kept: before a
- * suggestion, and at the end. The value of an unknown flag is left out, because it may be a secret.
+ * suggestion, and at the end. The value of an unknown flag and surplus arguments are left out, because they may be secrets.
  */
 function escapedError(text: string): string {
   return text
     .replace(/^(error: unknown option '--[\w-]+=).*'(?=\n)/s, "$1…'")
+    .replace(/^(error: too many arguments.*? but got \d+): .*(?=\.\n)/s, '$1')
     .split(/\n(?=\(Did you mean |$)/)
     .map(escaped)
     .join('\n')
