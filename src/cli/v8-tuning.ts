@@ -17,11 +17,6 @@ const FLAGS: readonly (readonly [tuned: string, usual: string])[] = [
   ['--heap-growing-percent=100', '--heap-growing-percent=0'],
   // Code that has not run for minutes stays compiled, so a delivery after a quiet hour needs no parsing (8 % of the CPU of 64 agents).
   ['--no-flush-bytecode', '--flush-bytecode'],
-  // A function must run four times as long as by default before it is optimised. In a delivery of seconds, optimising costs more than it
-  // brings: a third of the CPU of 17 agents on two cores with 1,000 small files (5.0 CPU seconds with this flag, 5.7 without).
-  // A long delivery pays the same, only later (512 MB to 4 receivers without a limit: no difference).
-  // Later engines lack the flag: V8 11.8, in Node 21, counts calls instead.
-  ...(parseInt(process.versions.node, 10) < 21 ? [['--interrupt-budget=270336', '--interrupt-budget=67584'] as const] : []),
 ]
 
 /** By then each thread has saved the compiled code of its start, which fits only the flags that it was made with. */

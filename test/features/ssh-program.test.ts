@@ -79,7 +79,7 @@ function inVersion(hosts: BareHosts, name: string, file: string): string {
 test('hosts without Node get one copy, pass it on, keep it, and replace a damaged runtime', USUAL, async (t) => {
   if (!needsOf(readFileSync(process.execPath)).isPortable) return t.skip("NOT RUN: this Node needs its distribution's libraries")
   const hosts = new BareHosts(t)
-  const names = [hosts.add('a', BARE), hosts.add('b', { ...BARE, fakes: { node: 'echo v18.19.0' } })]
+  const names = [hosts.add('a', BARE), hosts.add('b', { ...BARE, fakes: { node: 'echo v22.24.0' } })]
   const first = await startAll(t, hosts, names)
   assert.deepEqual([first.errors, first.sent, first.notes.length], [[], 2, 1])
   for (const name of names) assert.deepEqual(hosts.cached(name), ['app', 'node', 'node.gz', 'version'])
@@ -153,7 +153,7 @@ test('a host that cannot run the program fails before anything is sent', USUAL, 
     'it is FreeBSD on amd64': { uname: 'echo FreeBSD amd64' },
     'it is Linux on armv7l': { uname: 'echo Linux armv7l' },
     'it has musl in place of glibc, and no Node': { ldd: 'echo "musl libc (x86_64)" >&2; exit 1' },
-    'it has glibc 2.17, and only Node 16.20.2': { getconf: 'echo glibc 2.17', node: 'echo v16.20.2' },
+    'it has glibc 2.17, and only Node 22.24.0': { getconf: 'echo glibc 2.17', node: 'echo v22.24.0' },
     'it has no libstdc++': { ldconfig: 'echo libc.so.6' },
   }
   const { errors, sent } = await startAll(

@@ -10,17 +10,6 @@
  */
 'use strict'
 
-interface Loaded {
-  readonly url?: string
-  readonly format?: string | undefined
-  readonly source?: string
-  readonly shortCircuit?: boolean
-}
-type Hook<Context> = (name: string, context: Context, next: (name: string, context: Context) => Loaded) => Loaded
-interface Hooks {
-  readonly resolve: Hook<{ readonly parentURL?: string; readonly conditions: Iterable<string> }>
-  readonly load: Hook<object>
-}
 type Exports = string | null | { readonly [subpathOrCondition: string]: Exports }
 interface Manifest {
   readonly type?: string
@@ -32,10 +21,8 @@ interface Manifest {
 const fs = process.getBuiltinModule('node:fs')
 const path = process.getBuiltinModule('node:path')
 const threads = process.getBuiltinModule('node:worker_threads')
-// The types are those of Node 20, which lacks these functions.
 const modules = process.getBuiltinModule('node:module')
-const { registerHooks } = modules as unknown as { registerHooks: (hooks: Hooks) => void }
-const sea = process.getBuiltinModule('node:sea') as unknown as { getAssetKeys(): string[]; getRawAsset(key: string): ArrayBuffer }
+const sea = process.getBuiltinModule('node:sea')
 
 const ROOT = '/proc/self/exe'
 const ROOT_URL = `file://${ROOT}/`
@@ -104,7 +91,7 @@ function carried(name: unknown): string | undefined {
 }
 
 function hookModules(): void {
-  registerHooks({
+  modules.registerHooks({
     resolve(specifier, context, next) {
       const parent = carried(context.parentURL)
       if (modules.isBuiltin(specifier) || (parent ?? carried(specifier)) === undefined) return next(specifier, context)

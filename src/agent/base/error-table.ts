@@ -645,10 +645,6 @@ export const ERRORS = {
         message: 'The program belongs to Kubernetes; upgrade it with helm upgrade.',
         advice: 'Leave such members out of --to.',
       },
-      'old-node': {
-        message: 'The agent runs on a Node before 22.15, which cannot start another program in its place; use polycast up --ssh.',
-        advice: 'To take upgrades from here, install the executable instead.',
-      },
       'too-old': {
         message: 'The agent is older than 0.5.0, and takes no upgrades; install the new version there, or use polycast up --ssh.',
         advice: 'Add --allow-upgrades to that command.',
@@ -1857,11 +1853,11 @@ export const ERRORS = {
       system: {
         advice: 'Polycast brings itself only to Linux on x64 and arm64. Install the same version there with npm, or leave the host out.',
       },
-      musl: { advice: `Install Node ${OLDEST_NODE} or newer there. On Alpine: apk add nodejs.` },
+      musl: { advice: `Install Node ${OLDEST_NODE} or newer there. On Alpine 3.23 or newer: apk add nodejs.` },
       glibc: {
-        advice: `The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a Node ${OLDEST_NODE} or newer that runs there.`,
+        advice: `The Node that Polycast brings needs glibc 2.28. Upgrade the system, or install a build of Node ${OLDEST_NODE} or newer that runs there.`,
       },
-      loader: { advice: `Install a Node ${OLDEST_NODE} or newer that runs there.` },
+      loader: { advice: `Install a build of Node ${OLDEST_NODE} or newer that runs there.` },
       library: { advice: 'Install or upgrade the package libstdc++6 or libstdc++ there.' },
       tools: { advice: 'Install coreutils or BusyBox there.' },
       hung: { advice: 'Check the load and the mounts of the host. --ssh-cache names another folder for the program.' },

@@ -1,8 +1,6 @@
 /** Takes the arguments out of the list of processes, because any of them may be a secret. */
 import { ARGUMENTS_VARIABLE, hiddenArguments, revealedArguments } from '../../core/lib/secrets/hidden-arguments.ts'
 
-type Execve = (file: string, args: readonly string[], environment: NodeJS.ProcessEnv) => never
-
 /** Hides the arguments of this process, and returns all of them. An agent with a secret starts again under the same process id. */
 export function hideOwnArguments(argv: readonly string[]): readonly string[] {
   const [, script = '', command = '', ...shown] = argv
@@ -16,10 +14,7 @@ export function hideOwnArguments(argv: readonly string[]): readonly string[] {
   const { variables } = hiddenArguments(shown)
   if (variables[ARGUMENTS_VARIABLE] !== undefined && process.platform !== 'win32') {
     const start = process.getBuiltinModule('node:sea').isSea() ? [] : [...process.execArgv, script]
-    const execve = Reflect.get(process, 'execve') as Execve | undefined
-    execve?.(process.execPath, [process.execPath, ...start, command], { ...process.env, ...variables })
-    // Node has no `execve` before 22.15.
-    process.title = 'polycast agent'
+    process.execve!(process.execPath, [process.execPath, ...start, command], { ...process.env, ...variables })
   }
   // An upgrade starts its program with these.
   if (args !== shown) process.argv.push(...args)

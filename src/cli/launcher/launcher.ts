@@ -1,8 +1,8 @@
 /**
  * The first script of the command and of each of its threads. It runs the chunks of the bundle (docs/decisions/0013-bundle.md).
  *
- * The build turns this file and its imports into dist/bundle/polycast.cjs. That is CommonJS, because V8 can cache only scripts on Node 20,
- * and because a thread then does not need Node's loader of modules.
+ * The build turns this file and its imports into dist/bundle/polycast.cjs. That is CommonJS, so that a thread does not need Node's loader
+ * of modules.
  */
 import { access, openSync } from 'node:fs'
 import { createRequire } from 'node:module'

@@ -124,7 +124,7 @@ export function hashLimits(averageBytes: number): HashLimits {
  * The scan in JavaScript: the reference for the kernel, and its fallback.
  *
  * Each iteration takes two bytes, so only one shift and one addition depend on the previous iteration. `| 0` keeps the loop in 32-bit
- * integers wherever the engine inlines it. Measured on one core with Node 20: 1.7 GB/s; byte by byte 1.4; without `| 0` down to 0.35.
+ * integers wherever the engine inlines it. Without `| 0` it can be five times slower.
  */
 export function plainScan(bytes: Uint8Array, start: number, end: number, before: number, below: number): number {
   const gear = GEAR

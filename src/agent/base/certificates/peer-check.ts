@@ -106,7 +106,7 @@ function isIssuedBy(certificate: X509Certificate, issuer: X509Certificate): bool
 
 /** Reads the identity without checking the issuer. Returns undefined unless the certificate has a name and a Polycast role. */
 export function identityOf(certificate: X509Certificate): Identity | undefined {
-  // In Node 20 `toLegacyObject()` breaks `node:tls` unless that is already loaded. The bundle loads it at its first use.
+  // `toLegacyObject()` breaks `node:tls` unless that is already loaded. The bundle loads it at its first use.
   assert(typeof createSecureContext === 'function', 'node:tls is loaded')
   const subject: Partial<Record<string, string | string[]>> = { ...certificate.toLegacyObject().subject }
   const { CN: name, OU: unit } = subject

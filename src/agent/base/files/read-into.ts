@@ -9,7 +9,7 @@ export interface OnRead {
 
 /**
  * Applies the option `onread` to an existing socket. Returns false if this version of Node has other internals. Node cannot give the option
- * to a socket that encrypts an accepted connection. The symbols are the same in Node 20 to 26.
+ * to a socket that encrypts an accepted connection. The symbols are the same in Node 24 and 26.
  */
 export function readInto(socket: Socket, { buffer, callback }: OnRead): boolean {
   const inside = socket as unknown as Record<symbol, unknown> & {

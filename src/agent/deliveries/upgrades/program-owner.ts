@@ -2,18 +2,12 @@
 import { existsSync, realpathSync } from 'node:fs'
 
 /** The variants of the error `upgrade-refused`. */
-export type UpgradeObstacle = 'kubernetes' | 'container' | 'package' | 'npm' | 'old-node'
+export type UpgradeObstacle = 'kubernetes' | 'container' | 'package' | 'npm'
 
 /** The deb, the rpm and the image put the executable here. */
 const PACKAGED_PATH = '/usr/bin/polycast'
 /** They also put the addons here, which a copied executable carries inside. */
 const PACKAGED_ADDONS = '/usr/lib/polycast'
-
-/** `process.execve`, which Node has since 22.15. It replaces the program and keeps the process id, so service managers notice nothing. */
-export const execve: ((file: string, args: readonly string[], environment: NodeJS.ProcessEnv) => never) | undefined = Reflect.get(
-  process,
-  'execve',
-) as never
 
 export function upgradeObstacle(): UpgradeObstacle | undefined {
   if (process.execPath === PACKAGED_PATH && existsSync(PACKAGED_ADDONS)) {
@@ -24,6 +18,5 @@ export function upgradeObstacle(): UpgradeObstacle | undefined {
   }
   // In the executable, the first argument is the name that the user typed, and may be no path.
   const [, script = ''] = process.argv
-  if (existsSync(script) && realpathSync(script).includes('/node_modules/')) return 'npm'
-  return execve === undefined ? 'old-node' : undefined
+  return existsSync(script) && realpathSync(script).includes('/node_modules/') ? 'npm' : undefined
 }

@@ -2,7 +2,6 @@
 import { accessSync, constants, statSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { isRunning, ProgramFolder, type Program } from '../../deliveries/upgrades/program-folder.ts'
-import { execve } from '../../deliveries/upgrades/program-owner.ts'
 import { findDataDirectory } from '../config/load.ts'
 
 /** A program is given up after this many starts in a row that have ended badly (crash-count.ts). */
@@ -41,9 +40,9 @@ export async function handOver(args: readonly string[], version: string): Promis
   process.stderr.write(`polycast: ${folder.fileOf(current)} is damaged, so ${version} runs. Check the disk, and repeat the upgrade.\n`)
 }
 
-/** Replaces this process's program, and keeps its id and its arguments. */
+/** Replaces this process's program, and keeps its id and its arguments. So service managers notice nothing. */
 export function turnInto(folder: ProgramFolder, program: Program, environment: NodeJS.ProcessEnv): void {
-  execve?.(folder.fileOf(program), [folder.fileOf(program), ...process.argv.slice(2)], environment)
+  process.execve!(folder.fileOf(program), [folder.fileOf(program), ...process.argv.slice(2)], environment)
 }
 
 /** Root must not run a file that the service's user has written. And a failing `execve` would abort this process. */

@@ -6,7 +6,7 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
-import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls'
+import { createSecureContext, getCACertificates, rootCertificates, type SecureContext } from 'node:tls'
 import { fail } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
 import { remember } from '../../base/remember.ts'
@@ -66,7 +66,9 @@ export async function trustedAuthorities(options: AuthorityOptions): Promise<Sec
   // Several connections often begin at once, so another one may have built the context meanwhile.
   if (contexts.has(key)) return contexts.get(key)!
   if (caFile !== '' && certificatesIn(texts[0]!).length === 0) throw useless(caFile, 'no certificate in PEM can be read from it')
-  const certificates = [...rootCertificates, ...given, ...texts].flatMap(certificatesIn)
+  // macOS and Windows keep their stores outside files. On Linux, Node's own list of the store would miss changes until a restart.
+  const system = process.platform === 'linux' || options.environment['SSL_CERT_FILE'] ? [] : getCACertificates('system')
+  const certificates = [...rootCertificates, ...system, ...given, ...texts].flatMap(certificatesIn)
   // Most authorities are in several of these places, and each copy costs as much as the first.
   const ca = [...new Map(certificates.map((pem) => [pem.replaceAll(/\s/g, ''), pem])).values()]
   const context = createSecureContext({ ca, ...tls?.client })

@@ -12,7 +12,7 @@ import type { Files } from '../../shared/installed-app.ts'
 
 export type Processor = 'x64' | 'arm64'
 
-/** Node 26 needs libatomic, which the bare machines that get this Node lack (docs/decisions/0009-executable.md). */
+/** The release of `OLDEST_NODE` that the binary includes, and that hosts without a Node get. */
 export const NODE_VERSION = '24.24.0'
 /** SHA-256 of `bin/node`. */
 export const NODE_HASHES: Readonly<Record<Processor, string>> = {

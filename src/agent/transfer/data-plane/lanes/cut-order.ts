@@ -18,9 +18,6 @@ export interface CutState extends ChunkerState {
   readonly lengths: readonly number[]
 }
 
-/** Node 20 has this call, and the types of ES2023 do not. */
-type WaitAsync = (words: Int32Array, index: number, value: number) => { readonly value: Promise<string> | string }
-
 export class CutOrder {
   readonly memory: SharedArrayBuffer
   readonly #turns: Int32Array
@@ -38,7 +35,7 @@ export class CutOrder {
     const word = block % MAX_LANES
     for (let seen = Atomics.load(this.#turns, word); seen !== block; seen = Atomics.load(this.#turns, word)) {
       if (seen === STOPPED) return undefined
-      await (Atomics as unknown as { waitAsync: WaitAsync }).waitAsync(this.#turns, word, seen).value
+      await Atomics.waitAsync(this.#turns, word, seen).value
     }
     const [pendingBytes = 0, hash = 0, firstChunk = 0, offset = 0, count = 0] = this.#state
     return { pendingBytes, hash, firstChunk, offset, lengths: [...this.#state.subarray(STATE_WORDS, STATE_WORDS + count)] }

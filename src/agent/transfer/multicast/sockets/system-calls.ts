@@ -143,7 +143,7 @@ export interface SocketHandle {
   recvStop(): void
 }
 
-/** Finds the handle, which Node's public API does not expose. Undefined if a Node version after 24 keeps it elsewhere. */
+/** Finds the handle, which Node's public API does not expose. Undefined if a later version of Node keeps it elsewhere. */
 export function handleOf(socket: Socket): SocketHandle | undefined {
   const key = Object.getOwnPropertySymbols(socket).find(({ description }) => description === 'state symbol')
   const state = key === undefined ? undefined : (socket as unknown as Record<symbol, { handle?: Partial<SocketHandle> | null }>)[key]

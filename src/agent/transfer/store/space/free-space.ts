@@ -47,8 +47,8 @@ export async function freeingLater(path: string, replace: (isHeld: boolean) => P
 /** The space where `path` is or will be, once replaced files are freed. Rejects with errno errors. */
 export async function diskSpace(path: string): Promise<DiskSpace> {
   await Promise.all(freeing)
-  // Blocks are counted in `frsize`, which Node reports from version 24 on. It differs from `bsize` on few file systems.
-  const disk: fs.StatsFs & { readonly frsize?: number } = await atNearest(path, (there) => pooled.statfs(there))
+  // Blocks are counted in `frsize`, which early releases of Node 24 and 26 lack. It differs from `bsize` on few file systems.
+  const disk: Omit<fs.StatsFs, 'frsize'> & { readonly frsize?: number } = await atNearest(path, (there) => pooled.statfs(there))
   const { blocks, bfree, bavail, bsize, frsize: blockBytes = bsize } = disk
   if (blocks === 0) return { freeBytes: Infinity, totalBytes: Infinity, sizeBytes: Infinity }
   return { freeBytes: bavail * blockBytes, totalBytes: (blocks - (bfree - bavail)) * blockBytes, sizeBytes: blocks * blockBytes }
