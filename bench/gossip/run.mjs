@@ -252,6 +252,8 @@ async function start(tool, index, directory) {
     tool === 'serf'
       ? ['serf', 'agent', `-node=${name}`, `-bind=${address}`, `-rpc-addr=${rpc}`, ...(isSecured ? [`-encrypt=${SERF_KEY}`] : [])]
       : [...polycast, 'agent', '--name', name, '--bind', address, '--data', folder, '--serf-rpc', rpc, '--log-level', 'warn']
+  // Every agent sends events, which only seeds may by default.
+  if (tool === 'polycast' && isSecured) args.push('--events-from', 'members')
   const child = spawn(command, [...args, ...joining], { stdio: 'ignore' })
   const node = new Node(tool, name, address, child)
   try {

@@ -2,7 +2,7 @@
  * Runs the main deliveries in turns with the last release, and exits with 1 if one has become slower. This checkout drives both programs,
  * with one testbed and one file for each row.
  *
- *   node bench/guard/run.mjs [--release COMMIT | --checkout DIR] [--plain] [--executable FILE --released-executable FILE]
+ *   node bench/guard/run.mjs [--release COMMIT | --checkout DIR] [--rows N] [--plain] [--executable FILE --released-executable FILE]
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -28,6 +28,7 @@ const { values } = parseArgs({
   options: {
     release: { type: 'string', default: LAST_RELEASE },
     checkout: { type: 'string' },
+    rows: { type: 'string', default: String(ROWS.length) },
     'released-executable': { type: 'string' },
     ...SUBJECT_OPTIONS,
   },
@@ -37,7 +38,7 @@ if ((values.executable === undefined) !== (values['released-executable'] === und
 const released = resolve(values['released-executable'] ?? programIn(values.checkout ?? checkOut(values.release)))
 
 console.log('| work | this checkout, s | the release, s | ratio |\n| --- | --- | --- | --- |')
-for (const row of ROWS) {
+for (const row of ROWS.slice(0, Number(values.rows))) {
   const [ours, theirs] = await onBed([String(row.n), '--rate', row.rate], '/dev/shm', (bed) => inTurns(row, bed))
   const ratio = median(ours, 'seconds') / median(theirs, 'seconds')
   const verdict = `${ratio.toFixed(2)}${ratio > MAX_RATIO ? ' SLOWER' : ''}`

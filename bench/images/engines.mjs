@@ -7,7 +7,7 @@
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { addressesOfHosts, cpuOf, onBed, onHost, round, runOnHost, startAgents } from '../bed.mjs'
-import { polycast, SUBJECT_OPTIONS } from '../subject.mjs'
+import { credentials, polycast, SUBJECT_OPTIONS } from '../subject.mjs'
 import { hostsFolder, startContainerd, startDocker } from './daemons.mjs'
 import { ACCEPT, applications, blobsOf, REGISTRY_PORT, startRegistry } from './registry.mjs'
 
@@ -90,7 +90,8 @@ async function measureDocker({ docker, agents, folder, registry, repository }) {
 
 /** Totals since the agents began: their CPU time, the mirror's time to the first and last bytes of blobs, and the megabytes rebuilt. */
 function standingOf(agents) {
-  const lines = runOnHost(ENGINES, 'curl', '-fsS', 'http://127.0.0.1:7948/metrics').split('\n')
+  const headers = Object.entries(credentials()).flatMap(([name, value]) => ['-H', `${name}: ${value}`])
+  const lines = runOnHost(ENGINES, 'curl', '-fsS', ...headers, 'http://127.0.0.1:7948/metrics').split('\n')
   const metric = (name) => Number(lines.find((line) => line.startsWith(`polycast_mirror_${name} `)).split(' ')[1])
   return {
     cpu_s: cpuOf(agents[ENGINES].child.pid),
