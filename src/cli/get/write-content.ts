@@ -9,6 +9,7 @@ import type { GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { closing } from '../../outputs/disk/closing.ts'
 import { Directory } from '../../outputs/disk/directory.ts'
+import { ownUmask } from '../../outputs/disk/own-umask.ts'
 import { isGuarded, trustedRealPath } from '../../outputs/disk/planted.ts'
 import { errnoName, notWritable } from '../../outputs/failures.ts'
 import type { OutputHost } from '../../outputs/job.ts'
@@ -109,7 +110,7 @@ export class PathOutput {
       const attributes = { mode: source.treeBytes > 0 ? 0o777 : 0o666, modifiedAtMs: Date.now() }
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
       const { followCopy } = await import('../../agent/base/files/file-copy.ts')
-      const request = { overwrite, roots: ['/'], umask: process.umask(), attributes, isGet: true, placing: this.#placing } as const
+      const request = { overwrite, roots: ['/'], umask: ownUmask(), attributes, isGet: true, placing: this.#placing } as const
       await writeOutput(source, path, request, { ...HOST, followCopy })
       // The bytes were copied from the agent, also those of a file that was written early.
       return 'copy'

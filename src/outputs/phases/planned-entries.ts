@@ -1,5 +1,6 @@
 /** The entries that a plan is made from. An output and its dry run get them in the same way. */
 import type { Tree, TreeEntry } from '../../core/content/tree.ts'
+import { ownUmask } from '../disk/own-umask.ts'
 import type { Paths } from '../disk/path-column.ts'
 import type { FileAttributes, Placing } from '../placing.ts'
 
@@ -19,7 +20,7 @@ export function sourceMode(mode: number, { isPrivate }: Placing): number {
 
 /** The bits that the new entries of a content do not get. This process's umask applies only where the source has no modes. */
 export function umaskFor({ hasNoModes }: Placing, attributes: FileAttributes | undefined, isTree: boolean): number {
-  return hasNoModes === true || (attributes === undefined && !isTree) ? process.umask() : 0
+  return hasNoModes === true || (attributes === undefined && !isTree) ? ownUmask() : 0
 }
 
 /**
@@ -41,7 +42,7 @@ export class Entries implements Paths {
     this.#top =
       tree === undefined
         ? { kind: 'file', path: '', mode: sourceMode(attributes?.mode ?? 0o644, placing), bytes: totalBytes, ...time }
-        : { kind: 'directory', path: '', mode: sourceMode(attributes?.mode ?? 0o755 & ~process.umask(), placing), bytes: 0, ...time }
+        : { kind: 'directory', path: '', mode: sourceMode(attributes?.mode ?? 0o755 & ~ownUmask(), placing), bytes: 0, ...time }
     this.#tree = tree
     this.#placing = placing
     this.count = 1 + (tree?.count ?? 0)

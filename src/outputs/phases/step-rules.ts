@@ -5,6 +5,7 @@
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
 import { isSame, type Look, type Stamp } from '../disk/look.ts'
+import { ownUmask } from '../disk/own-umask.ts'
 import { hasGivenMode, NOT_ORDERED, parentMode, rightsFor, type Rights } from '../disk/rights.ts'
 import { checkKind } from '../early-checks.ts'
 import { inTheWay, notWritable, OutputFailure } from '../failures.ts'
@@ -109,7 +110,7 @@ export function makeNew(
  * folder of a release is made as for a single file.
  */
 function makeHolder(job: Terms, { mode: _mode, modifiedAtUs: _time, ...top }: TreeEntry, place: Place, found: Look | undefined): Step {
-  const mode = job.isRelease ? 0o755 : parentMode(job.placing, job.umask ?? process.umask())
+  const mode = job.isRelease ? 0o755 : parentMode(job.placing, job.umask ?? ownUmask())
   const rights = rightsFor(job.isRelease ? job.rights : NOT_ORDERED, 'directory', mode, undefined)
   const step = makeNew({ ...job, attributes: undefined }, { entry: { ...top, mode }, index: 0, offset: 0 }, place, found, rights)
   return job.isRelease ? step : { ...step, record: undefined }

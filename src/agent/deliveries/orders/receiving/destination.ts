@@ -9,6 +9,7 @@
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { sourceNamesOf, type NamingTerms } from '../../../../core/delivery/source-names.ts'
 import { closing } from '../../../../outputs/disk/closing.ts'
+import { ownUmask } from '../../../../outputs/disk/own-umask.ts'
 import { Directory, isWithin, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
 import { createParent } from '../../../../outputs/disk/new-entry.ts'
@@ -190,7 +191,7 @@ export async function checkMounted(path: string, placing: Placing | undefined): 
 
 /** Returns a warning if the agent's umask keeps other users out of a directory that was made to hold the sources. */
 export async function closedParentWarning(parent: string): Promise<string | undefined> {
-  const mode = parentMode({}, process.umask())
+  const mode = parentMode({}, ownUmask())
   // If the directory is gone by now, there is nothing to warn of.
   const stats = (mode & 0o001) === 0 ? await pooled.stat(nativePath(parent)).catch(() => undefined) : undefined
   if (stats === undefined || (stats.mode & 0o777) !== mode) return undefined
@@ -221,7 +222,7 @@ async function realDirectory(
   const made = unlessOwn(join(parent, basename(path)), { ...wish, placing: undefined })
   await checkMounted(made, wish.placing)
   await closing(Directory.openReal(parent), async (above) => {
-    const mode = (await runInPool(parent, defaultModeOf(above.at('./')))) ?? parentMode(wish.placing ?? {}, process.umask())
+    const mode = (await runInPool(parent, defaultModeOf(above.at('./')))) ?? parentMode(wish.placing ?? {}, ownUmask())
     return createParent(above, basename(path), NOT_ORDERED, mode)
   }).catch((error: unknown) => {
     throw fromErrno(error, { doing: 'write-dest', path: made })
