@@ -1,5 +1,6 @@
 /** Files that a command reads and writes itself, as the user who runs it: exports, backups and archives for support. */
 import { randomBytes } from 'node:crypto'
+import { fchmodSync, fstatSync } from 'node:fs'
 import { link, lstat, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
@@ -36,6 +37,20 @@ export async function writePrivate(path: string, pieces: AsyncIterable<Buffer>, 
   } finally {
     // The first failure is the one to tell.
     await rm(nativePath(aside), { force: true }).catch(() => undefined)
+  }
+}
+
+/**
+ * The shell makes the file of `COMMAND - > FILE` with its umask, which usually lets all users read it. This gives it the mode 0600, and
+ * returns false if it stays open.
+ */
+export function makeOutputPrivate(): boolean {
+  try {
+    const found = fstatSync(1)
+    if (found.isFile() && (found.mode & 0o077) !== 0) fchmodSync(1, 0o600)
+    return true
+  } catch {
+    return false // The file is another user's, or its file system has no modes.
   }
 }
 

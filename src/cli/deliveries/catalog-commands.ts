@@ -4,7 +4,7 @@ import type { ExportEnd, ImportResult, KindCounts } from '../../agent/deliveries
 import type { Context } from '../client/context.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { failure } from '../client/failure.ts'
-import { openInput, writePrivate } from '../arguments/private-file.ts'
+import { makeOutputPrivate, openInput, writePrivate } from '../arguments/private-file.ts'
 import { count, printable } from '../terminal/formatting.ts'
 
 /** An upper bound on the last line of an export. */
@@ -24,6 +24,7 @@ export async function exportCatalog(context: Context, file: string, options: { r
       throw await failure('api-unreachable', { url: context.api.url, reason: 'it ended in the middle of the export' })
     }
   }
+  if (file === '-') makeOutputPrivate()
   // Without --overwrite a file stays: `export`, typed instead of `import`, would replace it by the catalog of an empty cluster.
   await (file === '-'
     ? context.copyOut(pieces())

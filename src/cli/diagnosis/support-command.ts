@@ -9,7 +9,7 @@ import type { CommonOptions } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { Failure, failure } from '../client/failure.ts'
-import { writePrivate } from '../arguments/private-file.ts'
+import { makeOutputPrivate, writePrivate } from '../arguments/private-file.ts'
 import { version } from '../package-version.ts'
 import { printable } from '../terminal/formatting.ts'
 
@@ -34,7 +34,8 @@ export async function support(given: string | undefined, options: SupportOptions
   const folder = `polycast-support-${hostname().replace(/[^\w.-]/g, '_')}-${new Date().toISOString().replace(/[-:]|\.\d+/g, '')}`
   const file = given ?? `${folder}.tar.gz`
   const path = file === '-' ? undefined : await absolutePath(file, 'support')
-  if (path !== undefined) await mustBeNew(path)
+  if (path === undefined) makeOutputPrivate()
+  else await mustBeNew(path)
   const parts = await collect(options, timeoutMs)
   const { fileOf, packArchive } = await import('../../agent/base/tar/tar-gzip.ts')
   const listing = listingOf(parts)

@@ -47,6 +47,8 @@ test('a file from a source with credentials is private, unless --mode says other
     return (await stat(output)).mode & 0o777
   }
   assert.deepEqual([await modeAfter(), await modeAfter('--mode', '0644'), await modeAfter()], [0o600, 0o644, 0o600])
+  const kept = await run(api, 'get', URL_A, '--header', 'Authorization: Bearer example')
+  assert.match(kept.stdout, /write it to a file with the same command and -o FILE/)
 })
 
 test('--overwrite without an output is refused', async (t) => {

@@ -1,5 +1,5 @@
 /** `polycast backup` and `polycast restore`. Both work on the data directory itself, and need no agent. */
-import { fchmodSync, fstatSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { BackupHead, ContentChoice } from '../../agent/operations/backup/backup-layout.ts'
@@ -8,7 +8,7 @@ import type { Restored } from '../../agent/operations/backup/restore-backup.ts'
 import { onAbort, unlessAborted } from '../../agent/base/waiting.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { asFailure, Failure, failure } from '../client/failure.ts'
-import { openInput, worded, writePrivate } from '../arguments/private-file.ts'
+import { makeOutputPrivate, openInput, worded, writePrivate } from '../arguments/private-file.ts'
 import { version } from '../package-version.ts'
 import { count, formatBytes, formatTime, printable, shortId, formatLines } from '../terminal/formatting.ts'
 import { DEFAULT_SWARM_PORT } from '../security/secure-commands.ts'
@@ -39,14 +39,14 @@ const OWN_ADVICE: Readonly<Record<string, string>> = {
 /** Runs `backup`. */
 export async function backup(file: string, options: BackupOptions): Promise<number> {
   if (file === '-' && process.stdout.isTTY) throw await failure('usage', { reason: 'A backup is not written to a terminal.' })
+  if (file === '-' && !makeOutputPrivate())
+    throw await failure('usage', { reason: 'A backup holds keys, and other users can read the output. Run chmod 600 on that file first.' })
   const { makeBackup } = await import('../../agent/operations/backup/make-backup.ts')
   const directory = await directoryOf(options)
   let summary!: BackupSummary
   const made = makeBackup({ directory, contents: options.contents ?? 'essential', version: version() }, (ended) => (summary = ended))
   const pieces = interruptible(made)
   try {
-    // The shell has made the file of `backup - > FILE` with its umask, which usually lets all users read it.
-    if (file === '-' && fstatSync(1).isFile() && (fstatSync(1).mode & 0o077) !== 0) fchmodSync(1, 0o600)
     if (file === '-') await pipeline(pieces, process.stdout, { end: false })
     else await writePrivate(await absolutePath(file, 'backup'), pieces, options.overwrite === true)
   } catch (error) {
