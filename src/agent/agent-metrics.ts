@@ -79,7 +79,11 @@ export interface MeasuredParts {
   readonly access: AgentAccess | undefined
 }
 
-export async function renderMetrics(context: AgentContext, parts: MeasuredParts): Promise<{ text: string; contentType: string }> {
+export async function renderMetrics(
+  context: AgentContext,
+  parts: MeasuredParts,
+  hasNames: boolean,
+): Promise<{ text: string; contentType: string }> {
   const { dataPlane, gossip, deliveries, live, serfRpc, access } = parts
   const metrics = await context.metrics.made()
   metrics.applyStats(await dataPlane.stats())
@@ -108,7 +112,7 @@ export async function renderMetrics(context: AgentContext, parts: MeasuredParts)
   const isKnown = disk !== undefined && Number.isFinite(disk.totalBytes)
   metrics.set('polycast_disk_free_bytes', isKnown ? disk.freeBytes : 0)
   metrics.set('polycast_disk_size_bytes', isKnown ? disk.totalBytes : 0)
-  return metrics.render()
+  return metrics.render(hasNames)
 }
 
 /** The figures of the inventory are read at most this often, and a request waits for them this long. */

@@ -349,7 +349,8 @@ class RunningAgent implements Agent {
       seeds: serveSeedChanges(calls, { calls, records, renewer: trust?.renewer, announce, ordersOfSeed, isHandedTo }, systemClock),
       siteShare: () => this.#siteShare?.share ?? { upload: 0, download: 0 },
       setRates: (rates) => this.#setLimits({ ...context.config, ...rates }),
-      metrics: () => renderMetrics(context, { dataPlane, gossip, deliveries, live: services.live, serfRpc: this.#serfRpc, access }),
+      metrics: (hasNames) =>
+        renderMetrics(context, { dataPlane, gossip, deliveries, live: services.live, serfRpc: this.#serfRpc, access }, hasNames),
     }
     await this.#servers.start({ gossip, services, access, doctor, own })
     return services

@@ -16,7 +16,7 @@ import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 import { asPolycastError } from '#src/agent/base/errors.js'
 import { CALL_RIGHTS } from '#src/agent/base/rights/call-rights.js'
 import { AS_ROOT, asNobody } from '../testing/another-user.ts'
-import { PATIENCE_MS, type Agent } from '../testing/cluster.ts'
+import { PATIENCE_MS, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { thiefOf } from '../testing/stolen-certificate.ts'
 import { declaredCalls } from './testing/declared-calls.ts'
@@ -194,6 +194,14 @@ test('no actor gets or changes a thing that is not its job', async (all) => {
       for (const agent of [hq, web]) await assertHarmless((await tryRoutes(planted, actor, agent, tokens[actor])).faults)
     })
 
+  await all.test('a limited token is not told what switches, nor a token for topics what the agent is set up for', async () => {
+    const read = async (token: string, target: string): Promise<string> => (await ask(web.http, target, { token })).answer
+    assert.match(await read(tokens.readToken, '/v1/status'), /"switching"/)
+    assert.doesNotMatch(await read(tokens.limitedToken, '/v1/status'), /"switching"/)
+    assert.match(await read(tokens.readToken, '/v1/agent'), /paid.*data-web/s)
+    assert.doesNotMatch(await read(tokens.liveToken, '/v1/agent'), /paid|data-web/)
+  })
+
   await all.test('a token cannot have an agent read its own mirror or cache with its own rights', async () => {
     const { mirror, cache } = await addressesOf(web)
     for (const source of [`http://${mirror}${planted.imageTargets[1]}`, `http://${cache}/paid/key`]) {
@@ -207,6 +215,9 @@ test('no actor gets or changes a thing that is not its job', async (all) => {
 
   await all.test('stranger', async (t) => {
     await assertHarmless((await tryRoutes(planted, 'stranger', hq)).faults)
+    const monitoring = String(hq.logged('listening for monitoring')[0]!['address'])
+    await until('the metrics have the release', async () => /^polycast_release_machines/m.test((await ask(monitoring, '/metrics')).answer))
+    await assertHarmless(leaksTo('stranger', planted, [await ask(monitoring, '/metrics')]))
     const dataDirectory = await new SecuredCluster(cluster).directory('hq', 'seed', 'foreign')
     for (const at of [hq, web]) await assert.rejects(thiefOf(t, { name: 'hq', dataDirectory }, at), /certificate|refused|closed/)
   })
@@ -215,6 +226,7 @@ test('no actor gets or changes a thing that is not its job', async (all) => {
     for (const agent of [web, solo]) {
       const addresses = await addressesOf(agent)
       const faults = await asNobody(async () => {
+        assert.equal((await ask(agent.http, '/readyz?members=3')).code, 'request-refused')
         const read = [
           ...(await tryOpenPorts(planted, addresses)),
           ...readAll(agent.dataDirectory),

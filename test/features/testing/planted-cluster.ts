@@ -74,7 +74,7 @@ export async function plantCluster(t: TestContext): Promise<PlantedCluster> {
   const tokenIn = (text: string): string => /pc1\.\S+/.exec(text)![0]
   await runCli('init', '--data', dataOf('hq'), '--name', 'hq', '--address', address)
   const [hq, solo] = await Promise.all([
-    cluster.start('hq', { address, flags: ['--mirror-registry', registry.host] }),
+    cluster.start('hq', { address, flags: ['--mirror-registry', registry.host, '--metrics-bind', `${address}:0`] }),
     cluster.start('solo', { flags: flagsOf() }),
   ])
   const made = (...flags: string[]): Promise<string> => ok(hq, 'token', 'create', ...flags)

@@ -188,7 +188,7 @@ async function answer(
     if (route.beyondLimits !== undefined && parts.limits !== undefined) throw beyondLimits(parts.gossip.self.name, route.beyondLimits)
     if (route.needsMembers === true) await options.parts.joined()
     isHandling = route.role !== 'none'
-    const checked = { path, query, body, parts, caller, play, playerToken }
+    const checked = { path, query, body, parts, caller, play, playerToken, isAtMonitoring: options.isForMonitoring === true }
     send(response, await route.handle({ ...checked, raw: request, response, closed: closed.signal }), caller)
   } catch (raw) {
     error = asPolycastError(raw)

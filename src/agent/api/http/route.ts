@@ -73,8 +73,8 @@ export interface ApiParts {
   siteShare(): RatePair
   /** The new rates hold until the next start, or until the configuration is reloaded. */
   setRates(rates: Partial<RateSettings>): Promise<void>
-  /** The text for /metrics and its content type. */
-  metrics(): Promise<{ text: string; contentType: string }>
+  /** The text for /metrics and its content type. Without `hasNames` it names no destination and no upstream. */
+  metrics(hasNames: boolean): Promise<{ text: string; contentType: string }>
   /** The OpenAPI document, as JSON. */
   openapi(): Promise<string>
 }
@@ -86,6 +86,8 @@ export interface RouteRequest<Query = unknown, Body = unknown, Param extends str
   readonly body: Body
   readonly parts: ApiParts
   readonly caller: ApiCaller
+  /** The request came to the monitoring address, where anybody may ask. */
+  readonly isAtMonitoring: boolean
   /** Set if the request came to the address for players. */
   readonly play: PlayRules | undefined
   /** The token, if it came in the URL or by Basic login. */
@@ -124,7 +126,7 @@ export interface Route {
   readonly readsPaths?: true
   /** The route is also open to tokens with the role `live`. Its handler must restrict them to their own topics and streams. */
   readonly isOpenToLive?: true
-  /** The route is also served at the monitoring address, without a token. It must only report figures, and change nothing. */
+  /** The route is also served at the monitoring address, without a token. There it must name nothing, and change nothing. */
   readonly isForMonitoring?: true
   /** The route is also served at the address for players, as far as the configuration allows. */
   readonly isForPlayers?: true

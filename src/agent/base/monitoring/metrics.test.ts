@@ -41,6 +41,25 @@ test('counting is seen in what is served, and agents do not share', async () => 
   assert.match((await other.render()).text, /^polycast_errors_total\{code="no-space"\} 0$/m)
 })
 
+test('without names, the series of destinations and of upstreams are merged', async () => {
+  const metrics = new Metrics('1')
+  assert.doesNotMatch((await metrics.render(false)).text, /^polycast_release_/m)
+  for (const [name, value] of Object.entries({ secret1: 3, secret2: 4 })) {
+    metrics.set('polycast_release_machines', value, { dest: name, state: 'lacking' })
+    metrics.set('polycast_release_lacking_since_timestamp_seconds', value, { dest: name })
+    metrics.add('polycast_cache_requests_total', value, { upstream: name, code: '200' })
+    for (const from of ['disk', 'peers']) metrics.add('polycast_cache_bytes_total', value, { upstream: name, from })
+  }
+  assert.deepEqual((await metrics.render(false)).text.match(/^polycast_(?:release|cache_[br]).*/gm), [
+    'polycast_release_machines{state="lacking"} 7',
+    'polycast_release_lacking_since_timestamp_seconds 3',
+    'polycast_cache_requests_total{code="200"} 7',
+    'polycast_cache_bytes_total{from="disk"} 7',
+    'polycast_cache_bytes_total{from="peers"} 7',
+  ])
+  assert.match((await metrics.render()).text, /dest="secret1"/)
+})
+
 test('counters by one label have a series for each of its values before anything happens', async () => {
   const { text } = await new Metrics('1').render()
   for (const shown of names) {

@@ -18,6 +18,11 @@ export interface MetricRow {
    * its series.
    */
   readonly values?: keyof typeof VALUES
+  /**
+   * Set if the first label names a thing, such as a destination. Callers without a token get the series without that label, merged into
+   * their sum or their minimum.
+   */
+  readonly unnamed?: 'sum' | 'min'
   /** Which of `BUCKETS` a histogram has. */
   readonly buckets?: keyof typeof BUCKETS
   /**
@@ -280,10 +285,12 @@ export const METRICS = {
   },
   polycast_release_machines: {
     labels: ['dest', 'state'],
+    unnamed: 'sum',
     help: 'On such a seed: the machines that are to run a release at a destination, by state: desired, lacking or unknown. At most 100 destinations are served.',
   },
   polycast_release_lacking_since_timestamp_seconds: {
     labels: ['dest'],
+    unnamed: 'min',
     help: 'On such a seed: when the oldest release was ordered that some machine still lacks, in seconds since 1970. It is missing if none lacks one.',
   },
   polycast_delivery_duration_seconds: { buckets: 'long', help: 'Time from the order of a delivery to its last receipt.' },
@@ -320,10 +327,12 @@ export const METRICS = {
   },
   polycast_cache_requests_total: {
     labels: ['upstream', 'code'],
+    unnamed: 'sum',
     help: 'Requests to the cache of models and packages, by upstream (none for a refused one) and HTTP status; 499 is a client that left.',
   },
   polycast_cache_bytes_total: {
     labels: ['upstream', 'from'],
+    unnamed: 'sum',
     help: "Bytes given to clients of the cache, by where they came from: passed on without the cluster, read from the upstream for the cluster, from other nodes (peers), or from this node's disk. The last two are the bytes saved.",
   },
   polycast_cache_stale_answers_total: {
@@ -446,12 +455,36 @@ export class Metrics {
     }
   }
 
-  /** The answer of /metrics. */
-  async render(): Promise<{ text: string; contentType: string }> {
+  /** The answer of /metrics. Without `hasNames` it has no label that names a thing. */
+  async render(hasNames: boolean = true): Promise<{ text: string; contentType: string }> {
     const cpu = process.cpuUsage()
     this.set('process_cpu_seconds_total', (cpu.user + cpu.system) / 1e6)
     this.set('process_resident_memory_bytes', process.memoryUsage.rss())
-    return { text: await this.#registry.metrics(), contentType: this.#registry.contentType }
+    const registry = hasNames ? this.#registry : await this.#withoutNames()
+    return { text: await registry.metrics(), contentType: registry.contentType }
+  }
+
+  async #withoutNames(): Promise<Registry> {
+    const registry = new Registry()
+    for (const name of METRIC_NAMES) {
+      const metric = this.#registry.getSingleMetric(name)!
+      const { type, help, labels = [], unnamed } = metricRow(name)
+      if (unnamed === undefined) {
+        registry.registerMetric(metric)
+        continue
+      }
+      const labelNames = labels.slice(1)
+      const merged = new (type === 'gauge' ? Gauge : Counter)({ name, help, labelNames, registers: [] })
+      const groups = Map.groupBy((await metric.get()).values, (series) => JSON.stringify(labelNames.map((label) => series.labels[label])))
+      for (const group of groups.values()) {
+        const values = group.map(({ value }) => value)
+        const kept = Object.fromEntries(labelNames.map((label) => [label, group[0]!.labels[label]!]))
+        merged.inc(kept, unnamed === 'min' ? Math.min(...values) : values.reduce((sum, value) => sum + value))
+      }
+      // A metric without labels would be served as 0 although it has no value.
+      if (groups.size > 0) registry.registerMetric(merged)
+    }
+    return registry
   }
 
   #register(name: MetricName): Counter | Gauge | Histogram {

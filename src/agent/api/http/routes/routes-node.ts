@@ -5,6 +5,8 @@ import { optionRow, type OptionName } from '../../../operations/config/options.t
 import { limitsAt, pausedWaysAt, RATE_OPTIONS } from '../../../operations/config/timed-rates.ts'
 import { ratesAt, type TimedRate } from '../../../operations/config/timetable.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
+import { isOwnRequest } from '../../../base/serving/peer-user.ts'
+import { agentFor, statusFor, withoutDetails } from '../limited-view.ts'
 import { json, ok, routesOf, type ApiParts } from '../route.ts'
 import { agentInfo, agentStatus, health, rates, ratesChange, readiness, supportData, type Rates } from '../schemas/schemas.ts'
 
@@ -22,7 +24,7 @@ export const NODE_ROUTES = [
     tag: 'cluster',
     summary: 'The node that answers',
     responses: { 200: json('Its name, version, addresses and directories.', agentInfo) },
-    handle: ({ parts }) => ok(parts.agent()),
+    handle: ({ parts, caller }) => ok(agentFor(caller, parts.agent())),
   }),
   route({
     method: 'GET',
@@ -34,10 +36,11 @@ export const NODE_ROUTES = [
     description:
       'A member of a secured cluster that misses other members first asks the seeds whether it was revoked. That takes up to 2 s.',
     responses: { 200: json('Its readiness, its transfers, a full disk, and the codes in its log.', agentStatus) },
-    async handle({ parts }) {
+    async handle({ parts, caller }) {
       const { findOwnRefusal } = await import('../../../operations/doctor/own-refusal.ts')
       const refusal = await findOwnRefusal(parts.agent().dataDirectory, parts.gossip.self, parts.gossip.members())
-      return ok({ readiness: parts.readiness(), ...(await parts.status()), ...(refusal && { refusal: serialiseError(refusal) }) })
+      const status = { readiness: parts.readiness(), ...(await parts.status()), ...(refusal && { refusal: serialiseError(refusal) }) }
+      return ok(statusFor(caller, status))
     },
   }),
   route({
@@ -99,11 +102,12 @@ export const NODE_ROUTES = [
     role: 'read',
     isForMonitoring: true,
     summary: 'Metrics for Prometheus',
+    description: 'At the address of metrics-bind the answer has no labels `dest` and `upstream`.',
     responses: {
       200: { description: 'The text format of Prometheus; docs/reference/metrics.md lists the metrics.', contentType: 'text/plain' },
     },
-    async handle({ parts, response }) {
-      const { text, contentType } = await parts.metrics()
+    async handle({ parts, response, isAtMonitoring }) {
+      const { text, contentType } = await parts.metrics(!isAtMonitoring)
       response.writeHead(200, { 'content-type': contentType })
       response.end(text)
       return undefined
@@ -126,20 +130,26 @@ export const NODE_ROUTES = [
     role: 'none',
     isForMonitoring: true,
     summary: 'Whether the node takes orders',
+    description:
+      "Only root and the agent's user get the message of a failure. Others may ask for more than two members or one seed only at the address of metrics-bind.",
     // Other parameters are ignored, because load balancers add their own.
     query: z.object({
       members: z.coerce.number().int().min(1).optional().describe('it must also see this many live members, itself included'),
       seeds: z.coerce.number().int().min(0).optional().describe('it must also see this many live seeds, itself included'),
     }),
     responses: { 200: json('It does.', readiness), 503: json('It does not yet, or not any more.', readiness) },
-    handle({ parts, query: { members = 1, seeds = 0 } }) {
+    errors: ['request-refused'],
+    async handle({ parts, raw, isAtMonitoring, query: { members = 1, seeds = 0 } }) {
+      // A few such requests would tell the size of the cluster. The monitoring address serves that figure anyway.
+      if ((members > 2 || seeds > 1) && !isAtMonitoring && !(await isOwnRequest(raw)))
+        throw fail('request-refused', { reason: 'ask for more than two members or one seed at the address of the option metrics-bind' })
       const state = parts.readiness()
-      if (state.status !== 'ready') return { status: 503, json: state }
+      if (state.status !== 'ready') return { status: 503, json: (await isOwnRequest(raw)) ? state : withoutDetails(state) }
       if (members === 1 && seeds === 0) return ok(state)
       const live = parts.gossip.members().filter(({ status }) => status === 'alive' || status === 'suspect')
       const liveSeeds = live.filter(({ isSeed }) => isSeed).length
       if (live.length >= members && liveSeeds >= seeds) return ok(state)
-      const seen = live.length < members ? `${live.length} of ${members} members` : `${liveSeeds} of ${seeds} seeds`
+      const seen = live.length < members ? `fewer than ${members} members` : `fewer than ${seeds} seeds`
       return { status: 503, json: { status: 'not-ready', reason: `it sees ${seen}; polycast doctor says why` } }
     },
   }),
