@@ -121,19 +121,22 @@ function optionLine({ flags, description, mandatory }: Option): string {
 
 async function sendFlagsPage(): Promise<string> {
   const { options } = (await createProgram(false)).commands.find((command) => command.name() === 'send')!
-  const rows = Object.entries(SEND_FLAGS).map(([name, row]) => {
+  const flags = Object.entries(SEND_FLAGS).map(([name, row]) => {
     const spellings = options.filter((option) => option.attributeName() === name).map(({ long }) => `\`${long}\``)
     const [agents, relayed, direct] = [row.agents, row.relayed, row.direct].map(effectText)
-    const cells = [spellings.join(', '), agents, relayed, direct === relayed && direct !== 'yes' ? 'the same' : direct, ruleText(name, row)]
-    return `| ${cells.join(' | ')} |`
+    const cells = [agents, relayed, direct === relayed && direct !== 'yes' ? 'the same' : direct, ruleText(name, row)]
+    return { spellings, effects: cells.join(' | ') }
   })
+  const rows = [...Map.groupBy(flags, ({ effects }) => effects)].map(
+    ([effects, alike]) => `| ${alike.flatMap(({ spellings }) => spellings).join(', ')} | ${effects} |`,
+  )
   return [
     '# The flags of `send` on each way',
     NOTE,
     '`send --to` delivers through agents. With `--ssh`, each host takes [the relayed or the direct way](../operating/ssh.md#two-ways-direct-or-peer-to-peer). [The commands](cli.md#send) say what each flag means.',
     'A refused flag ends the command with exit code 2, before anything is sent. So does a flag that its source does not read, such as `--header` with a path, or `--times` with a URL. A flag whose promise holds anyway passes, such as `--require-all` or `--no-standing` over ssh. `image send`, `undo`, `releases` and `up` refuse the flags that they share with `send` in the same way.',
     'A flag that *needs the relayed way* takes all hosts there, so a host that cannot run the program fails. If a flag only *prefers* that way, such a host is served directly.',
-    ['| flag | agents | relayed | direct | rules |', '| --- | --- | --- | --- | --- |', ...rows].join('\n'),
+    ['| flags | agents | relayed | direct | rules |', '| --- | --- | --- | --- | --- |', ...rows].join('\n'),
   ].join('\n\n')
 }
 
@@ -200,13 +203,12 @@ function errorsPage(): string {
     '# Errors',
     NOTE,
     'Every operation that fails gives one of these codes: in the JSON of the HTTP API, in the `--json` output of the command line, in receipts, and in the metric `polycast_errors_total`. Codes stay as they are; messages may be worded better. Exit codes: 1 failed, 2 usage, 3 some members failed, 4 cannot reach the agent.',
-    'The exit code is 1 unless an entry names another. After a *retryable* error the same call may succeed later; after any other it fails again.',
+    'Each entry has the usual message and advice; an error may word them for its own cause. The exit code is 1 unless an entry names another. After a *retryable* error the same call may succeed later; after any other it fails again.',
     ...entries.map(([code, row]) => {
       const exit = (row.exitCode ?? 1) === 1 ? '' : ` · exit ${row.exitCode}`
       const facts = `HTTP ${row.status}${exit}${row.isRetryable ? ' · retryable' : ''}`
-      const cases = Object.entries(row.adviceByStatus ?? {}).map(([status, advice]) => `\n\nAfter HTTP ${status}: ${advice}`)
-      const variants = Object.values(row.variants ?? {}).map(({ message = '', advice = '' }) => `\n\nOr: ${`${message} ${advice}`.trim()}`)
-      return `## ${code}\n\n${row.message.replace(/\{\?\w+\}/g, '')}\n\n${row.advice}${[...cases, ...variants].join('')}\n\n${facts}`
+      const advice = /^\{\??\w+\}$/.test(row.advice) ? [] : [row.advice]
+      return [`## ${code}`, row.message.replace(/\{\?\w+\}/g, ''), ...advice, facts].join('\n\n')
     }),
   ].join('\n\n')
 }
@@ -217,12 +219,12 @@ function hazardsPage(): string {
     '# Hazards',
     NOTE,
     'A hazard is a situation in which a command would lose data or give a wrong result, although nothing has failed. Polycast refuses it before anything changes on that machine, and a dry run shows the same refusal.',
-    '`--allow CODE` lifts one refusal for one command. The flag takes several codes with commas, and may be repeated. In the API, the codes go into the field `allow`.',
+    '`--allow CODE` lifts one refusal for one command. The flag takes several codes with commas, and may be repeated. In the API, the codes go into the field `allow`. Each code links to the way out.',
     [
-      '| code | refused when | the way out | with `--allow`, Polycast |',
-      '| --- | --- | --- | --- |',
+      '| code | refused when | with `--allow`, Polycast |',
+      '| --- | --- | --- |',
       ...Object.entries<HazardRow>(HAZARDS).map(
-        ([code, { check, advice, allowed }]) => `| [\`${code}\`](errors.md#${code}) | ${[check, advice, allowed].map(cell).join(' | ')} |`,
+        ([code, { check, allowed }]) => `| [\`${code}\`](errors.md#${code}) | ${[check, allowed].map(cell).join(' | ')} |`,
       ),
     ].join('\n'),
   ].join('\n\n')
