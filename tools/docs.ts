@@ -62,9 +62,9 @@ async function cliPage(): Promise<string> {
     'Exit codes: 0 done, 1 failed, 2 usage, 3 some members failed, 4 cannot reach the agent, 130 interrupted. With `--json` a command writes JSON to standard output, also for an error; what the codes of errors mean is in [errors.md](errors.md). Progress goes to standard error.',
     `The flag \`--to\` takes ${SELECTOR_HELP}.`,
     'Every command that talks to an agent has these options:',
-    optionTable(COMMON),
+    optionList(COMMON),
     'Many commands share these, and name them after "Also":',
-    optionTable(shared),
+    optionList(shared),
     ...commands.map((command) => commandText(command, describedAt)),
   ].join('\n\n')
 }
@@ -83,7 +83,7 @@ function sharedOptions(commands: readonly Command[]): Option[] {
   return options.filter((option, index) => lines.indexOf(optionLine(option)) === index && isShared(optionLine(option)))
 }
 
-/** `describedAt` has, for each row of an option, the first command that printed it. Later commands link to that one. */
+/** `describedAt` has, for each line of an option, the first command that printed it. Later commands link to that one. */
 function commandText(command: Command, describedAt: Map<string, string>): string {
   const byCommand = new Map<string, Option[]>()
   for (const option of listedOptions(command)) {
@@ -99,7 +99,7 @@ function commandText(command: Command, describedAt: Map<string, string>): string
     `## ${nameOf(command)}`,
     ...(command.registeredArguments.length === 0 ? [] : [`\`${usageOf(command).replace(' [options]', '')}\``]),
     `${sentence(command.description())}${more}`,
-    ...(own === undefined ? [] : [optionTable(own)]),
+    ...(own === undefined ? [] : [optionList(own)]),
     ...(borrowed.length === 0 ? [] : [borrowed.join(' ')]),
     // An indented line of the help is an example.
     ...notesOf(command).map((note) => note.replaceAll(/^ {2}(.*)/gm, '- `$1`')),
@@ -111,12 +111,12 @@ function borrowedText(name: string, options: readonly Option[]): string {
   return `${name === SHARED ? 'Also' : `As for [${name}](#${name.replaceAll(' ', '-')})`}: ${names.join(', ')}.`
 }
 
-function optionTable(options: readonly Option[]): string {
-  return ['| option | meaning |', '| --- | --- |', ...options.map(optionLine)].join('\n')
+function optionList(options: readonly Option[]): string {
+  return options.map(optionLine).join('\n')
 }
 
 function optionLine({ flags, description, mandatory }: Option): string {
-  return `| \`${flags}\` | ${description.replace(SELECTOR_HELP, 'names or tags')}${mandatory ? ' (required)' : ''} |`
+  return `- \`${flags}\`: ${description.replace(SELECTOR_HELP, 'names or tags')}${mandatory ? ' (required)' : ''}`
 }
 
 async function sendFlagsPage(): Promise<string> {
@@ -177,7 +177,7 @@ function optionText(row: OptionRow): string {
   // A kind without bounds or choices says no more than the flag's placeholder.
   const telling = factsOf(row).filter((fact) => fact !== row.kind && fact !== 'default none')
   const facts = [`\`${flagText(row)}\``, ...telling, ...(row.isLive === true ? ['reloadable'] : [])]
-  return `### ${row.key}\n\n${row.doc}\n\n${facts.join(' · ')}`
+  return `### ${row.key}\n\n${row.doc}\n\n${facts.join('; ')}`
 }
 
 function dataDirectoryPage(): string {
@@ -205,8 +205,8 @@ function errorsPage(): string {
     'Every operation that fails gives one of these codes: in the JSON of the HTTP API, in the `--json` output of the command line, in receipts, and in the metric `polycast_errors_total`. Codes stay as they are; messages may be worded better. Exit codes: 1 failed, 2 usage, 3 some members failed, 4 cannot reach the agent.',
     'Each entry has the usual message and advice; an error may word them for its own cause. The exit code is 1 unless an entry names another. After a *retryable* error the same call may succeed later; after any other it fails again.',
     ...entries.map(([code, row]) => {
-      const exit = (row.exitCode ?? 1) === 1 ? '' : ` · exit ${row.exitCode}`
-      const facts = `HTTP ${row.status}${exit}${row.isRetryable ? ' · retryable' : ''}`
+      const exit = (row.exitCode ?? 1) === 1 ? '' : `, exit ${row.exitCode}`
+      const facts = `HTTP ${row.status}${exit}${row.isRetryable ? ', retryable' : ''}`
       const advice = /^\{\??\w+\}$/.test(row.advice) ? [] : [row.advice]
       return [`## ${code}`, row.message.replace(/\{\?\w+\}/g, ''), ...advice, facts].join('\n\n')
     }),
