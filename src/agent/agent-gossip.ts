@@ -16,7 +16,6 @@ import { runScript } from './base/script.ts'
 import { logFunctionOf } from './base/monitoring/log.ts'
 import { isLive } from './cluster/calls/member-calls.ts'
 import { swarmAddressOf, type Member } from './cluster/membership/member.ts'
-import { hasFeature } from './cluster/membership/protocol.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ReachRelay } from './transfer/data-plane/multicast/reach-relay.ts'
@@ -103,13 +102,12 @@ function tellPlaces(dataPlane: AgentDataPlane, gossip: GossipClient): void {
 }
 
 function placeOf(member: Member): MemberPlace {
-  const { name, address, swarmPort, protocol, outbound, tags } = member
+  const { name, address, swarmPort, outbound, tags } = member
   const lanAddress = formatAddress(address, swarmPort)
   return {
     name,
     address: swarmAddressOf(member),
     ...(tags['zone'] !== undefined && { zone: tags['zone'] }),
-    ...(!hasFeature(protocol, 'outbound-members') && { isOlder: true }),
     ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, lanAddress, isLive: isLive(member) } }),
   }
 }

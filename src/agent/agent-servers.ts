@@ -14,7 +14,6 @@ import type { AgentContext, StoppedPart } from './agent-context.ts'
 import { requestObserver } from './agent-metrics.ts'
 import type { AgentServices } from './agent-services.ts'
 import type { ApiParts } from './api/http/route.ts'
-import { unseenFindings } from './operations/doctor/outbound-findings.ts'
 
 /** The parts of the API that the agent itself provides. */
 type OwnParts = Pick<
@@ -109,7 +108,7 @@ function apiParts(context: AgentContext, { gossip, services, access, doctor, own
       const members = gossip.members()
       return {
         ...report,
-        cluster: [...seedFindings(members), ...unseenFindings(members), ...(gossip.self.isSeed ? rightsFindings(members) : [])],
+        cluster: [...seedFindings(members), ...(gossip.self.isSeed ? rightsFindings(members) : [])],
       }
     },
     rates: () => context.config,

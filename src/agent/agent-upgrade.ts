@@ -70,8 +70,6 @@ export async function runTrial(parts: UpgradeParts, trial: Trial): Promise<boole
 /** In a trial: makes this program the current one once it has passed. Resolves with the reason for the process to end. */
 export async function passTrial({ folder }: OwnProgram, trial: Trial, agent: Agent): Promise<'trial' | PolycastError> {
   const { version, installedVersion: running } = trial.program
-  // The old process of version 0.5 would not wait for a hook at the end of the trial.
-  if (trial.reachMs === undefined) agent.services.deliveries.inbounds.hold()
   try {
     const hasPassed = await soak(trial, {
       ping: trial.needsAnswer ? clusterPing(agent.services.node.calls) : async () => true,

@@ -149,14 +149,4 @@ test('a machine without an agent sends its own files', async (t) => {
     assert.equal((await sendAt(s1.http, '/proc/self/cmdline', '--dest', 'app/x', '--agent-path')).code, 0)
     assert.match(await readFile(web1.received('app/x'), 'utf8'), /\0agent\0/)
   })
-
-  await t.test('an agent without the routes is named as too old', async () => {
-    const error = { code: 'route-not-found', message: '', advice: '', isRetryable: false, params: {} }
-    const old = createHttpServer((request, response) => {
-      const isKnown = request.url === '/v1/agent'
-      response.writeHead(isKnown ? 200 : 404, { connection: 'close' }).end(JSON.stringify(isKnown ? {} : { error }))
-    })
-    const { stderr } = await sendAt(await listening(t, old), token, '--upload')
-    assert.match(stderr, /older version, which does not support uploads/)
-  })
 })

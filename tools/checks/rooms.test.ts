@@ -111,7 +111,7 @@ test('a circle is named even if it consists of a late import and a type', () => 
 
 test('only the folder of fallbacks may judge an error by a missing call or by its words', () => {
   const guesses = [
-    'if (isUnknownCall(error, CALL)) return',
+    "if (error.params['unknownCall'] !== undefined) return",
     "error.params['unknownCall'] === name",
     "String(error.params['reason']).endsWith('no method')",
     "error.message.includes('too old')",

@@ -25,7 +25,7 @@ const OTHER_ERROR_READERS = [
 ]
 /** Ways to judge an error by a missing call or by its words. The name of a flag is no such word, since it never changes. */
 const ERROR_GUESSES = [
-  /\bisUnknownCall\b|params\['unknownCall'\]/,
+  /params\['unknownCall'\]/,
   /(?:\['reason'\]\)?|\.message)\.(?:includes|startsWith|endsWith|match)\((?!'--)/,
   /\.test\((?:String\()?[\w.]*params\['reason'\]/,
 ]

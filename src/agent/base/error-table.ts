@@ -246,16 +246,6 @@ export const ERRORS = {
     advice: 'List them with polycast image ls, and remove old ones with: polycast image rm NAME --to SELECTOR',
     status: 409,
   },
-  'member-without-image-changes': {
-    message: 'The agent of {name} is an older version, which cannot remove or pin images.',
-    advice: 'Upgrade its agent, and run the command again.',
-    status: 409,
-  },
-  'member-without-images': {
-    message: 'The agent of {name} is an older version, which does not support images.',
-    advice: 'Upgrade its agent; until then its container engine pulls from the registry.',
-    status: 409,
-  },
   'registry-failed': {
     message: 'The registry {host} could not be asked: {reason}.',
     advice:
@@ -645,10 +635,6 @@ export const ERRORS = {
         message: 'The program belongs to Kubernetes; upgrade it with helm upgrade.',
         advice: 'Leave such members out of --to.',
       },
-      'too-old': {
-        message: 'The agent is older than 0.5.0, and takes no upgrades; install the new version there, or use polycast up --ssh.',
-        advice: 'Add --allow-upgrades to that command.',
-      },
       'no-executable': {
         message: 'None of the executables is for this machine, which needs one for {own}.',
         advice: 'Give polycast upgrade one executable for each processor.',
@@ -734,11 +720,6 @@ export const ERRORS = {
     message: '{path} is {size}, but {node} accepts uploads of at most {limit}.',
     advice: 'Leave files out with --exclude, send a URL, or raise the option upload-limit of that agent.',
     status: 413,
-  },
-  'upload-unsupported': {
-    message: 'The agent at {url} is an older version, which does not support uploads. Nothing was sent.',
-    advice: "Upgrade that agent, or send a URL. With the role admin, --agent-path sends the agent's own file of that path.",
-    status: 501,
   },
   'upload-not-found': {
     message: 'The agent has no upload {id} of this caller.',
@@ -851,13 +832,12 @@ export const ERRORS = {
   },
   'member-outdated': {
     message:
-      'The agent of {name} is an older version, which does not support an option of this order: permissions, owners, times, deletion, excluded files, dry runs, releases, hooks, batches, a sticky directory or a source with credentials.',
-    advice: 'Upgrade its agent, or send without these options. For a source with credentials, give --mode.',
+      'The agent of {name} is an older version, which does not support a part of this order: a sticky directory, a source with credentials, or excluded paths in a directory that is replaced.',
+    advice: 'Upgrade its agent. For a source with credentials, you can give --mode instead.',
     variants: {
-      'from-outbound': {
-        message: 'The agent of {name} is older than 0.4.0, and cannot reach the outbound member that has given this order.',
-        advice:
-          'Upgrade its agent, or give the order at a seed. Without batches, it also helps to include a newer seed among the receivers.',
+      unsupported: {
+        message: 'The agent of {name} is older than 0.6.0, and cannot work with the agents of this version.',
+        advice: 'Install 0.6.0 or later on {name}, and restart its agent. Its data directory is kept.',
       },
     },
     status: 409,
@@ -1004,12 +984,6 @@ export const ERRORS = {
     advice: 'Check the name with: polycast members. To shut out a machine that has yet to join: polycast revoke {name} --force',
     status: 404,
   },
-  'seeds-outdated': {
-    message: 'These seeds run a version that does not know groups: {names}.',
-    advice: 'Upgrade their agents, and run this again.',
-    variants: { limited: { message: 'These seeds run a version that would give limited members all rights: {names}.' } },
-    status: 409,
-  },
   'tag-fixed': {
     message: 'The tag {tag} was set by a join token, and cannot be changed.',
     advice:
@@ -1080,13 +1054,6 @@ export const ERRORS = {
   'already-secured': {
     message: 'This machine already belongs to a secured cluster, as {name}; its secrets are in {path}.',
     advice: 'To add machines, run polycast token create. To create another cluster, stop the agent and move that directory away.',
-    status: 409,
-  },
-  // Only agents of version 0.3.0 fail with this error. Other versions start, and log `still-secured`.
-  'directory-secured': {
-    message:
-      'The data directory {path} belongs to a secured cluster, but the options insecure and gossip-key-file are those of an unsecured one.',
-    advice: 'To stay secured, remove both options. To go back, stop all agents, and move {trust} away on every machine. Contents stay.',
     status: 409,
   },
   'join-token-needed': {
@@ -1192,13 +1159,6 @@ export const ERRORS = {
       'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Or let it only connect outwards, which needs seeds of 0.4.0 or later: polycast up --outbound',
     status: 502,
     exitCode: 3,
-  },
-  'member-finds-fault': {
-    message: 'The agent runs, but the doctor finds a fault: {reason}.',
-    advice: '{remedy} Then run polycast up again.',
-    status: 502,
-    exitCode: 3,
-    isRetryable: true,
   },
   'name-in-use': {
     message: 'Another machine runs as {name}, at {address}. One of the two is probably a clone of the other, or has replaced it.',

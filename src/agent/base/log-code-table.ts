@@ -218,13 +218,6 @@ export const LOG_CODES = {
     advice: "The new agent's own lines stand just before this one. Fix the cause, and run polycast upgrade again.",
     page: 'docs/operating/branches.md#upgrade-the-agents',
   },
-  'order-misses-outbound': {
-    level: 'warn',
-    meaning:
-      'An agent before 0.4.0 has ordered a delivery. It does not see outbound members, so they do not get it, even if its selector matches them.',
-    advice: 'If they are to get it, give the order again at a newer agent. Upgrade the agent that is named.',
-    page: 'docs/operating/branches.md#limits',
-  },
   'member-dead': {
     level: 'warn',
     meaning: 'A member was declared dead: it has stopped answering without leaving. Every node logs this line.',

@@ -7,13 +7,9 @@ import { failure, hasCode } from './failure.ts'
 import { shortId } from '../terminal/formatting.ts'
 import type { ErrorCode } from '../../agent/base/error-table.ts'
 
-/** An agent of an earlier version does not list transfers. */
-type Listing = Partial<DeliveryList> & Pick<DeliveryList, 'deliveries'>
-
-/** The deliveries that were ordered at the node, or in its cluster. An agent of version 0.1 gives its own either way. */
-export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<Listing> {
-  const list = (query = {}): Promise<Listing> => api.json('GET /v1/deliveries', { query })
-  return scope === 'node' ? list() : orElse(list({ scope }), 'bad-request', list)
+/** The deliveries that were ordered at the node, or in its cluster. */
+export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<DeliveryList> {
+  return api.json('GET /v1/deliveries', { query: scope === 'node' ? {} : { scope } })
 }
 
 /**

@@ -11,8 +11,7 @@ import { follow } from '../send/send.ts'
 
 /** `deliveries ls`. */
 export async function listDeliveries(context: Context, options: { readonly here?: boolean }): Promise<void> {
-  // An agent of an earlier version does not list transfers.
-  const { deliveries, transfers = [], notice } = await listOf(context, options.here === true ? 'node' : 'cluster')
+  const { deliveries, transfers, notice } = await listOf(context, options.here === true ? 'node' : 'cluster')
   if (context.isJson) return context.printJson({ deliveries, transfers })
   const hasPriorities = deliveries.some(({ priority }) => priority !== undefined)
   const rows = deliveries.map((delivery) => [

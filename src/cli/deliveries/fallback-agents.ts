@@ -35,7 +35,7 @@ export class OtherAgents {
       const { apis } = await api.json('GET /v1/deliveries/{id}/apis', { path: this.#path, signal: this.#signal })
       this.#others = await Promise.all(apis.map((url) => api.other(url)))
     } catch {
-      // An agent of an earlier version knows none. The command then waits for its own.
+      // Without other agents, the command waits for its own.
     }
   }
 

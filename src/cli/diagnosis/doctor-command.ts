@@ -25,7 +25,6 @@ function reportText(report: FullReport, target: string | undefined, isVerbose: b
     for (const finding of multicast.findings) lines.push(...findingLines(finding, '  '))
   }
   for (const finding of report.cluster ?? []) lines.push(...findingLines(finding, 'The cluster: '))
-  // An agent of an earlier version reports no speeds.
   lines.push(...speedLines(report, target))
   if (examined.length > 2) lines.push('The paths between other members were not tried. To try them, run polycast doctor on those.')
   const well = examined.filter(({ findings }) => findings.length === 0).length

@@ -1,14 +1,11 @@
 /** `polycast why`: prints the cause that limited a delivery, with evidence and advice. */
 import type { WhyQuestion, WhyReport } from '../../agent/operations/why/why-report.ts'
 import type { Context } from '../client/context.ts'
-import { failure, ignoring } from '../client/failure.ts'
 import { formatLines } from '../terminal/formatting.ts'
 
 /** Runs the command; gives its exit code. */
 export async function why(context: Context, subject: string | undefined, options: Pick<WhyQuestion, 'kind'>): Promise<void> {
-  const report = await context.api.json('GET /v1/why', { query: { subject, kind: options.kind } }).catch(ignoring('route-not-found'))
-  const reason = 'This agent is an older version, which does not support polycast why. Ask a newer one with --api.'
-  if (report === undefined) throw await failure('usage', { reason })
+  const report = await context.api.json('GET /v1/why', { query: { subject, kind: options.kind } })
   context.report(report, () => whyText(report))
 }
 

@@ -28,7 +28,6 @@ export async function sendInput(
   const time = { now: () => performance.now(), sleep: (ms: number) => sleep(ms, undefined, { signal: context.closed }) }
   const bytes = input.isRecorded ? Readable.from(atPlayingSpeed(input.bytes, time), { objectMode: false }) : input.bytes
   const agent = Absence.endless(context)
-  // A header, because older agents refuse a query that they do not know.
   const headers = { 'content-type': 'video/mp2t', 'polycast-may-resume': String(mayResume) }
   let body: PassThrough | undefined
   let reclaimUntil = -Infinity

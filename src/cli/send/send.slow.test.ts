@@ -1,12 +1,8 @@
 /** The checks that `polycast send` makes before it gives an order. */
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import test from 'node:test'
 
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
-const { Bed } = await import('../../agent/deliveries/orders/testing/test-bed.ts')
 const { run } = await import('../testing/test-cli.ts')
 
 test('an empty source or destination is refused, and so is a setting that the source does not read', async (t) => {
@@ -23,15 +19,4 @@ test('an empty source or destination is refused, and so is a setting that the so
     assert.match(answer.bytes.toString(), /dest|--header|pattern is empty/)
     assert.equal(answer.status, 400)
   }
-})
-
-test('several sources are refused if the agent is so old that it would change their destination', async (t) => {
-  const asked = new Set<string | undefined>()
-  const old = createServer(({ method }, response) => response.end(asked.add(method) && '{}'))
-  await once(old.listen(0, '127.0.0.1'), 'listening')
-  t.after(() => old.close().closeAllConnections())
-  const bed = await Bed.open(t, [])
-  const sources = await Promise.all(['a', 'b'].map((name) => bed.file(name, Buffer.from(name))))
-  const { code, stderr } = await run(old.address() as AddressInfo, 'send', ...sources, '--to', 'all', '--dest', 'lib/')
-  assert.deepEqual([code, /too old for several sources/.test(stderr), [...asked]], [2, true, ['GET']], stderr)
 })

@@ -128,8 +128,7 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
     throw await failure('usage', { reason: `${isForced ? '--upload' : '--agent-path'} takes a file or directory, not a URL or a content.` })
   const isRemote = !isOwnHost(new URL(context.api.url).hostname)
   if (!isPath) return isRemote && given.selector !== 'all' ? { here: true, ...given } : given
-  const { refuseIfTooOld, withKnownFields } = await import('./upload/older-agent.ts')
-  await refuseIfTooOld(context, given)
+  const { withKnownFields } = await import('./upload/older-agent.ts')
   // The agent may run as another user, who need not be able to read all of the sources' directories.
   const isNeeded = isForced || options.gathered?.isScattered === true
   // A local address may be a tunnel to another machine. With a given token, `isUploaded` also has to find out the caller's rights.
@@ -210,7 +209,7 @@ export async function follow(
     }
     await cancel().catch(async (error: unknown) => {
       if (!hasCode(error, 'delivery-not-found')) throw error
-      // An agent of version 0.1 does not find an order that it is still opening, so the cancel is retried once the delivery has begun.
+      // The cancel may have overtaken the order, so it is repeated once the delivery has begun.
       await begun
       await cancel()
     })

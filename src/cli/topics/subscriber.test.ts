@@ -38,15 +38,6 @@ async function replacedAgent(reasonOf: (part: string) => string): Promise<{ subs
   return { subscriber: await Subscriber.open(api as unknown as ApiClient, ['T'], { as: 'worker' }), taken }
 }
 
-test('a worker whose agent is replaced by an older one acknowledges and resumes without its token', async (t) => {
-  const { subscriber, taken } = await replacedAgent((part) => `${part}: Unrecognized key: "worker"`)
-  t.after(() => subscriber.close())
-  await subscriber.next(1)
-  await subscriber.acknowledge()
-  assert.equal((await subscriber.next(1))?.firstSeq, 2)
-  assert.deepEqual(taken.toSorted(), [`acknowledge ${EPOCH}:1`, `resume t1,${EPOCH}:1`])
-})
-
 test('a loop gets no message that has expired while it worked on the one before', async (t) => {
   let now = 0
   t.mock.method(performance, 'now', () => now)
@@ -66,7 +57,7 @@ test('a loop gets no message that has expired while it worked on the one before'
   assert.deepEqual(seen, ['1', '2', '3-4 expired', '5'])
 })
 
-test('any other refusal ends the worker, which never gives up its token for it', async (t) => {
+test('a refusal ends the worker, which never gives up its token for it', async (t) => {
   const { subscriber, taken } = await replacedAgent(() => 'it names more than 64 topics')
   t.after(() => subscriber.close())
   await subscriber.next(1)

@@ -1,7 +1,7 @@
 /** A program's subscription. It resumes when its agent comes back, and never hands out a message twice. */
 import { EventEmitter, once } from 'node:events'
 import type { Missed, SlowPolicy, Waiting } from '../../agent/live/topics/topic-api.ts'
-import { MAX_SENT_ENTRIES, Position, positionText, UNKNOWN_EPOCH } from '../../core/live/position.ts'
+import { MAX_SENT_ENTRIES, Position, UNKNOWN_EPOCH } from '../../core/live/position.ts'
 import { isExpired, splitRecords, WORKER_RECORDS_TYPE } from '../../core/live/message-records.ts'
 import type { ApiClient } from '../client/api-client.ts'
 import { Failure, failure } from '../client/failure.ts'
@@ -40,8 +40,6 @@ const LAST_TRIES = 33
 const SILENCE_MS = 60_000
 /** This many objects at a time are still collected young. */
 const BATCH_MESSAGES = 1024
-/** The words with which an older agent refuses a newer position or parameter. Its error code is that of any bad request. */
-const OLD_REFUSAL = /^(its position is not EPOCH:SEQ,|its (query|body): Unrecognized keys?: "(worker|publisher-timeout)")/
 
 export class Subscriber implements AsyncIterable<Message> {
   readonly #api: ApiClient
@@ -56,8 +54,6 @@ export class Subscriber implements AsyncIterable<Message> {
   /** The short form of `#received`, which a new connection begins with. */
   #resumeAt = new Position()
   #worker: string | undefined
-  /** The agent has refused to resume, because its version knows no workers, and no other entries than a time and EPOCH:SEQ. */
-  #isAgentOld = false
   /** Emits `change` when the inbox changes, or the subscription is ready or over. */
   readonly #events = new EventEmitter()
   readonly #closing = new AbortController()
@@ -135,12 +131,7 @@ export class Subscriber implements AsyncIterable<Message> {
     }
     const give = (body: { after: string; worker?: string }): Promise<unknown> =>
       new Absence().answerTo(() => this.#api.json('PUT /v1/subscriptions/{name}', { path: { name }, body, isFrequent: true }), giveUp)
-    try {
-      if (worker !== undefined) return void (await give({ after: taken.text(), worker }))
-    } catch (error) {
-      if (!isOldRefusal(error)) throw error
-    }
-    await give({ after: plainText(taken) })
+    await give({ after: taken.text(), ...(worker !== undefined && { worker }) })
   }
 
   /** Ends the subscription. A loop that is at work still acknowledges its message, so this stops a worker without a repeat. */
@@ -168,10 +159,6 @@ export class Subscriber implements AsyncIterable<Message> {
     while (!this.#closing.signal.aborted) {
       const error = await this.#read().catch((raw: unknown) => (raw instanceof Failure ? raw : this.#gone(String(raw))))
       if (this.#closing.signal.aborted) return
-      if (this.#absence.isOn && isOldRefusal(error) && !this.#isAgentOld) {
-        this.#isAgentOld = true
-        continue
-      }
       if (!this.#wasReady || !isAway(error)) {
         this.#error = error
         return void this.#events.emit('change')
@@ -184,10 +171,10 @@ export class Subscriber implements AsyncIterable<Message> {
   async #read(): Promise<Failure> {
     const { last, from, since, slow, as } = this.#options
     const { signal } = this.#closing
-    const waiting = this.#isAgentOld ? {} : { worker: this.#worker, 'publisher-timeout': this.#options.publisherTimeout }
+    const waiting = { worker: this.#worker, 'publisher-timeout': this.#options.publisherTimeout }
     const [first = '', ...also] = this.#patterns
     const query = { also, last, 'last-per-key': this.#options.lastPerKey, from, since, slow, as, ...waiting }
-    const position = this.#isAgentOld ? plainText(this.#resumeAt, MAX_SENT_ENTRIES) : this.#resumeAt.text(MAX_SENT_ENTRIES)
+    const position = this.#resumeAt.text(MAX_SENT_ENTRIES)
     const headers = { accept: WORKER_RECORDS_TYPE, 'last-event-id': position }
     const response = await this.#api.bytes('GET /v1/topics/{topic}', { path: await topicPath(first), query, headers, signal })
     response.socket.setTimeout(SILENCE_MS).on('timeout', () => (this.#inbox.isFull ? undefined : response.destroy()))
@@ -200,7 +187,6 @@ export class Subscriber implements AsyncIterable<Message> {
         if (head.type === 'ready') this.#worker = head.worker
         this.#wasReady = true
         this.#absence.end()
-        this.#isAgentOld = false
       } else if (head.type === 'waiting') (this.#options.onWaiting ?? warnOfWaiting)(head)
       else if (head.type === 'records') {
         const { firstSeq, count, at, expiry } = head
@@ -274,17 +260,4 @@ function advance(position: Position, item: Run | Missed): void {
   const seq = lastSeqOf(item)
   if (seq === undefined) position.close(item.epoch)
   else position.set(item.epoch, seq)
-}
-
-/** A position as older agents read it: without bookmark, and without closed marks. */
-function plainText(position: Position, maxEntries: number = Infinity): string {
-  const marks = position.marks().filter(({ isClosed, seq }) => !isClosed || seq > 0)
-  return positionText(
-    { since: position.since },
-    marks.slice(-maxEntries).map(({ epoch, seq }) => ({ epoch, seq })),
-  )
-}
-
-function isOldRefusal(error: unknown): boolean {
-  return error instanceof Failure && error.body.code === 'bad-request' && OLD_REFUSAL.test(String(error.body.params['reason']))
 }

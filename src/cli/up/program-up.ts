@@ -103,7 +103,7 @@ function addUpgrade(program: Command): void {
     .option('--batch <sizes>', 'members restart in batches of these sizes; seeds come last, one at a time', '1,10%,100%')
     .option('--max-failed <count>', 'pause when the new agent has failed on more members than this: 2, 5%; 0 by default')
     .option('--window <hours>', WINDOW_HELP)
-    .option('--trial <time>', 'a new agent must reach a seed in this time and keep it for as long; 30s, or 2m with agents before 0.6.0')
+    .option('--trial <time>', 'a new agent must reach a seed in this time and keep it for as long; by default 30s')
     .addOption(allowFlag(['selector-unmatched']))
     .option('--downgrade', 'also replace agents with a higher version')
     .optionsGroup('The delivery:')

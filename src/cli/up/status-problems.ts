@@ -23,24 +23,22 @@ type Problem = Status['problems'][number]
 
 /** The problems of an agent that answers, and then its warnings. */
 export async function problemsOf(answers: Answers, cluster: NonNullable<Status['cluster']>, now: number): Promise<Problem[]> {
-  const [{ seedFindings }, { unseenFindings }, { diskFindings }, { damagedAgoMs, damageFindings }, { diskFaultFindings }] =
-    await Promise.all([
-      import('../../agent/operations/doctor/seed-findings.ts'),
-      import('../../agent/operations/doctor/outbound-findings.ts'),
-      import('../../agent/operations/doctor/full-disks.ts'),
-      import('../../agent/operations/doctor/damaged-stores.ts'),
-      import('../../agent/operations/doctor/write-probe.ts'),
-    ])
+  const [{ seedFindings }, { diskFindings }, { damagedAgoMs, damageFindings }, { diskFaultFindings }] = await Promise.all([
+    import('../../agent/operations/doctor/seed-findings.ts'),
+    import('../../agent/operations/doctor/full-disks.ts'),
+    import('../../agent/operations/doctor/damaged-stores.ts'),
+    import('../../agent/operations/doctor/write-probe.ts'),
+  ])
   const { info, members, own } = answers
   // A machine that is shut out lists all others as silent or dead, which says nothing about the cluster.
-  if (own?.refusal !== undefined) return [problem(own.refusal.code, own.refusal.message, own.refusal.advice)]
+  if (own.refusal !== undefined) return [problem(own.refusal.code, own.refusal.message, own.refusal.advice)]
   const isSecured = members.some(({ name, certificateExpiresAt }) => name === info.name && certificateExpiresAt !== undefined)
   const seesCluster = info.isRetired !== true && info.linkProblem === undefined
   const findings = [
-    ...diskFindings(info.name, own?.fullDisk),
-    ...diskFaultFindings(info.name, own?.diskFault),
-    ...damageFindings(info.name, damagedAgoMs(own?.logCodes ?? [])),
-    ...(isSecured && seesCluster ? [...seedFindings(members), ...unseenFindings(members)] : []),
+    ...diskFindings(info.name, own.fullDisk),
+    ...diskFaultFindings(info.name, own.diskFault),
+    ...damageFindings(info.name, damagedAgoMs(own.logCodes ?? [])),
+    ...(isSecured && seesCluster ? seedFindings(members) : []),
   ]
   const all: Problem[] = [
     ...agentProblems(answers, isSecured, now),
@@ -73,12 +71,12 @@ export function silenceProblem(api: string, machine: Status['machine']): Problem
 }
 
 function* agentProblems({ info, own, members }: Answers, isSecured: boolean, now: number): Generator<Problem> {
-  if (own?.readiness.status === 'not-ready')
+  if (own.readiness.status === 'not-ready')
     yield problem('not-ready', `The agent takes no orders: ${own.readiness.reason}`, 'If this lasts, read its log.')
   if (info.isRetired === true) yield problem('retired', 'This machine is retired, and stays out of the cluster.', returnAdvice(isSecured))
   else if (info.linkProblem !== undefined)
     yield problem('no-standing-link', `This outbound member has no link to a seed: ${info.linkProblem}.`, 'Run: polycast doctor')
-  if (own?.reachProblem !== undefined) yield problem(own.reachProblem.code, own.reachProblem.message, own.reachProblem.advice)
+  if (own.reachProblem !== undefined) yield problem(own.reachProblem.code, own.reachProblem.message, own.reachProblem.advice)
   const end = members.find(({ name }) => name === info.name)?.certificateExpiresAt ?? Infinity
   if (end - now < CERTIFICATE_MARGIN_MS) {
     const advice = 'The agent renews it at a seed, so check that it reaches one: polycast doctor'
@@ -120,7 +118,7 @@ function* memberProblems(
 async function logWarnings({ own }: Answers): Promise<Problem[]> {
   const { LOG_CODES } = await import('../../agent/base/log-code-table.ts')
   const rows: Readonly<Record<string, { readonly meaning: string } | undefined>> = LOG_CODES
-  const recent = (own?.logCodes ?? []).filter(({ code, ageMs }) => ageMs < RECENT_MS && !SAID_OTHERWISE.has(code))
+  const recent = (own.logCodes ?? []).filter(({ code, ageMs }) => ageMs < RECENT_MS && !SAID_OTHERWISE.has(code))
   recent.sort((a, b) => a.ageMs - b.ageMs)
   const warnings = recent.slice(0, MAX_LOG_CODES).map(({ code, lines, ageMs }) => {
     const advice = `${count(lines, 'line')} in its log, the last ${formatDuration(Math.round(ageMs))} ago. See polycast explain ${code}`

@@ -30,6 +30,5 @@ export interface Status {
 export interface Answers {
   readonly info: AgentInfo
   readonly members: readonly ListedMember[]
-  /** Undefined for an older agent. */
-  readonly own: AgentStatus | undefined
+  readonly own: AgentStatus
 }

@@ -68,12 +68,7 @@ async function ask({ api, interrupted }: Context, local: OwnAgent | undefined): 
   try {
     const info = await api.json('GET /v1/agent', { signal })
     if (local?.directory !== undefined && info.pid !== machineOf(local).pid && info.dataDirectory !== local.directory) return undefined
-    const [{ members }, own] = await Promise.all([
-      api.json('GET /v1/members', { signal }),
-      api
-        .json('GET /v1/status', { signal })
-        .catch((error: unknown) => (hasCode(error, 'route-not-found') ? undefined : Promise.reject(error))),
-    ])
+    const [{ members }, own] = await Promise.all([api.json('GET /v1/members', { signal }), api.json('GET /v1/status', { signal })])
     return { info, members, own }
   } catch (error) {
     if (signal.aborted || hasCode(error, 'api-unreachable', 'shutting-down')) return undefined
@@ -96,7 +91,7 @@ async function runningStatus(context: Context, local: OwnAgent | undefined, answ
   return {
     state: 'running',
     api: context.api.url,
-    agent: { ...info, ...(own && { transfers: own.transfers }), ...(certificateExpiresAt !== undefined && { certificateExpiresAt }) },
+    agent: { ...info, transfers: own.transfers, ...(certificateExpiresAt !== undefined && { certificateExpiresAt }) },
     cluster,
     ...(local && { machine: machineOf(local) }),
     problems: await problemsOf(answers, cluster, Date.now()),

@@ -26,7 +26,7 @@ const PACKAGE_START = '{\n  "name": "polycast",\n  "version": "'
 
 /** Runs the command, and returns its exit code. */
 export async function upgrade(context: Context, files: readonly string[], options: UpgradeOptions): Promise<number> {
-  const trialMs = await milliseconds('--trial', options.trial ?? (await defaultTrial(context)))
+  const trialMs = await milliseconds('--trial', options.trial ?? '30s')
   if (trialMs < 1000 || trialMs > 3_600_000) throw await failure('usage', { reason: '--trial must be from 1s to 1h.' })
   const executables: Executable[] = []
   for (const file of files) {
@@ -50,13 +50,6 @@ export async function upgrade(context: Context, files: readonly string[], option
     exitCode ||= code
   }
   return exitCode
-}
-
-/** Agents of 0.5 never repeat a trial with more time, so a slow line needs a longer one there. */
-async function defaultTrial({ api }: Context): Promise<string> {
-  // If the inventory cannot be read, the order reports the cause.
-  const inventory = await api.json('GET /v1/inventory').catch(() => undefined)
-  return inventory?.machines.some(({ version }) => version?.startsWith('0.5.')) === false ? '30s' : '2m'
 }
 
 /** Reads the processor and the version from the file itself, because it may not run on this machine. Errors: usage. */

@@ -13,6 +13,7 @@ export const NO_DIFFERENCE = {
   unlike: 'samples of the two versions have too little in common',
   edited: 'the older version was edited or removed there',
   'not-kept': 'the sender does not have the older version',
+  // Only stored receipts, and those of agents of 0.6.0, give this reason.
   'older-agent': "the sender's agent is too old",
   'sender-off': 'the sender has the option differences off',
   'given-up': 'the sender gave it up, usually for saving too little',

@@ -42,7 +42,6 @@ export class SendingSide {
         replicaNodes: () => replicas.nodes().map((name) => ({ name, isSeed: isSeed(name) })),
         status: (name) => life.status(name),
         mayStandBy: () => true,
-        isOldAgent: () => false,
         coordinator: (id) => this.#running(id) && (this.#running(id)!.machine.isHeldUp ? 'held-up' : 'running'),
       },
       life.cluster.random,

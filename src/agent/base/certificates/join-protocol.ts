@@ -49,9 +49,9 @@ export interface Greeting {
   readonly now: number
   /** PEM, the newest first. */
   readonly authorities: readonly string[]
-  /** The source address of the connection. Older agents omit it. */
+  /** The source address of the connection. */
   readonly seenAddress?: string
-  /** Older agents know of no outbound members, and omit it. */
+  /** An agent of 0.6.0 turns outbound only if a seed says this. */
   readonly knowsOutbound?: true
 }
 

@@ -10,9 +10,11 @@ import { isLimited, swarmAddressOf, type Member } from '../membership/member.ts'
 import type { MemberView } from '../membership/membership.ts'
 import { hasFeature, type Feature } from '../membership/protocol.ts'
 import { checked, UNCOMPILED } from './call-fields.ts'
-import { explained } from './compat/unknown-calls.ts'
 import type { NodeCall } from './node-call.ts'
 import { assert } from '../../../core/lib/assert.ts'
+
+/** The protocol number of 0.6.0. */
+const OLDEST_PROTOCOL = 8
 
 /** The log of the delivery service and its parts. */
 export type ServiceLog = CodedLog
@@ -157,12 +159,24 @@ export class Calls {
     return member !== undefined && isLive(member)
   }
 
+  /** Whether a member is an agent that this one works with. A Serf agent is none, nor is a member that this node does not know. */
+  isAgent(name: string): boolean {
+    return (this.member(name)?.protocol ?? 0) >= OLDEST_PROTOCOL
+  }
+
+  /** Refuses a running agent before 0.6.0, as the target of a call and as its caller. Errors: member-outdated. */
+  #refuseOutdated(name: string): void {
+    const member = this.member(name)
+    if (member !== undefined && isLive(member) && member.swarmPort > 0 && member.protocol < OLDEST_PROTOCOL)
+      throw fail('member-outdated', { name, variant: 'unsupported' })
+  }
+
   /** Whether a member has an ability, by its protocol number. A member that this node does not know has none. */
   supports(name: string, feature: Feature): boolean {
     return hasFeature(this.member(name)?.protocol ?? 0, feature)
   }
 
-  /** The version of Polycast that a member announces. Agents of 0.1 announce none. */
+  /** The version of Polycast that a member announces. Gossip brings it later than the member itself. */
   agentVersion(name: string): string | undefined {
     return this.#membership.agentVersion?.(name)
   }
@@ -178,11 +192,12 @@ export class Calls {
   }
 
   /**
-   * Calls a member. Errors: member-unreachable (also if it dies meanwhile or its answer is invalid), cancelled, the member's own error,
-   * or one that says that its agent is too old (compat/unknown-calls.ts).
+   * Calls a member. Errors: member-unreachable (also if it dies meanwhile or its answer is invalid), member-outdated, cancelled, or the
+   * member's own error.
    */
   async call<P, R>(callee: Callee, call: NodeCall<P, R>, params: NoInfer<P>, options: Omit<CallOptions, 'member'>): Promise<R> {
     const { name: method, result } = call
+    this.#refuseOutdated(callee.name)
     const member = this.member(callee.name)
     const address = member === undefined ? callee.address : swarmAddressOf(member)
     if (address === undefined) throw fail('member-unreachable', { address: callee.name, reason: 'this node does not know its address' })
@@ -208,7 +223,7 @@ export class Calls {
     } catch (error) {
       if (options.signal?.aborted === true) throw fail('cancelled', { reason: `while ${method} was under way` }, error)
       if (hasDied) throw fail('member-unreachable', { address, reason: 'it died meanwhile' }, error)
-      throw explained(error, call, callee.name)
+      throw error
     } finally {
       pending.delete(end)
       if (pending.size === 0) this.#pending.delete(callee.name)
@@ -246,6 +261,7 @@ export class Calls {
   }
 
   async #serve<P>(params: z.ZodType<P>, handler: CallHandler<P, unknown>, raw: unknown, from: Caller): Promise<unknown> {
+    this.#refuseOutdated(from.name)
     const given = checked(params, raw)
     await this.#answering
     try {

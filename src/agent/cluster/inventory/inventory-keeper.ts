@@ -103,7 +103,7 @@ export class InventoryKeeper {
     const { calls, records } = this.#parts
     const [writer] = calls
       .seeds()
-      .flatMap(({ name }) => (calls.supports(name, 'inventory') ? name : []))
+      .flatMap(({ name }) => (calls.isAgent(name) ? name : []))
       .toSorted()
     const names = new Set(this.#changed)
     this.#changed.clear()

@@ -55,7 +55,7 @@ export function reporterOf({ calls, clock, closing }: Parts, releasesInUse: () =
     const found = Object.entries(await releasesInUse()).filter(([dest]) => dest.length <= MAX_DEST_CHARACTERS)
     // The doctor compares the clocks of ordinary members, so one without releases has nothing to tell.
     if (found.length === 0 && calls.self.outbound === undefined) return undefined
-    const seeds = calls.seeds().filter(({ name }) => calls.supports(name, 'inventory'))
+    const seeds = calls.seeds().filter(({ name }) => calls.isAgent(name))
     const seed = seeds.find(({ name }) => name === calls.self.outbound?.seed) ?? seeds[Math.floor(Math.random() * seeds.length)]
     const params = { clockMs: clock.now(), releases: Object.fromEntries(found.slice(-MAX_DESTINATIONS)) }
     return seed === undefined ? AGAIN : calls.call(seed, INVENTORY_REPORT, params, { timeoutMs: CALL_TIMEOUT_MS, signal: closing })

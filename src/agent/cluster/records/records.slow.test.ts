@@ -114,18 +114,6 @@ test('a stand-in that starts empty and reaches nobody at first asks again', asyn
   assert.deepEqual(bed.holders(A), ['n1', 'n2'])
 })
 
-test('a replica of version 0.1 is passed over for the next member', async (t) => {
-  const bed = await RecordBed.open(t, ['s1', 'n1', 'n2'])
-  bed.cluster.unversioned.add('s0')
-  bed.cluster.announce(await bed.cluster.start('s0', { role: 'seed' }))
-  await fill(bed.of('n1'), 1)
-  assert.deepEqual(bed.holders('source/0'), ['n1', 'n2', 's1'])
-  await bed.pass(40)
-  bed.cluster.calls.length = 0
-  await put(bed.of('n2'), A, 1)
-  assert.ok(!bed.cluster.calls.some((call) => call.includes('>s0')))
-})
-
 test('a higher term ends the lower ones, and of two claims of one term the later name wins', async (t) => {
   const bed = await RecordBed.open(t, [...SEEDS, 'n1'])
   await put(bed.of('n1'), A, 'first', 1)

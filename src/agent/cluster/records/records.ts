@@ -97,11 +97,11 @@ export class Records {
   #narrowing: Narrowing = () => (_subject, records) => records
 
   private constructor(parts: RecordsParts, store: RecordStore) {
-    const { calls, clock, isSecured } = parts
+    const { calls, isSecured } = parts
     const closing = this.#closing.signal
     // Every running call listens to this signal.
     setMaxListeners(0, closing)
-    const replicas = new Replicas(calls, clock, !isSecured)
+    const replicas = new Replicas(calls, !isSecured)
     const take = (subject: string, records: readonly HeldRecord[]): Promise<void> => this.#take(subject, records)
     this.replicas = replicas
     this.#parts = parts

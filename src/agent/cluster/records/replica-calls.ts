@@ -36,7 +36,6 @@ export class ReplicaCalls {
     try {
       return await calls.call({ name }, call, params, options)
     } catch (error) {
-      replicas.unable.note(name, call, error)
       if (isPolycastError(error, 'not-a-seed'))
         for (const one of [name, calls.selfName]) if (error.params['name'] === one) replicas.passOver(one)
       throw error

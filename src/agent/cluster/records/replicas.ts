@@ -5,8 +5,6 @@
  * is always small, so a node can ask all of it. Each bucket of subjects lies on the first three of its own rendezvous order, seeds before
  * stand-ins. A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
  */
-import type { Clock } from '../../base/time/clock.ts'
-import { OutdatedMembers } from '../calls/compat/unknown-calls.ts'
 import { isLive, type Calls } from '../calls/member-calls.ts'
 import { rendezvousOrder } from '../../base/rendezvous.ts'
 import type { Member } from '../membership/member.ts'
@@ -15,31 +13,21 @@ import { bucketOf } from './record-store.ts'
 
 export const COPIES = 3
 
-/** For this long after its start a node may not know the others' versions, and assumes that they run its own. */
-const LEARNING_MS = 30_000
-/** The pool is recomputed after this time, because no event announces that a member's version has become known. */
-const POOL_KEPT_MS = 1_000
-
 interface Pool {
   readonly members: readonly Member[]
   readonly byBucket: Map<number, readonly Member[]>
-  readonly madeAt: number
 }
 
 export class Replicas {
   readonly #calls: Calls
-  readonly #clock: Clock
   readonly #hasStandIns: boolean
-  readonly #startedAt: number
-  /** Members that keep no records: they do not know the calls, or call themselves seeds without the certificate of one. */
-  readonly unable = new OutdatedMembers(() => (this.#pool = undefined))
+  /** Members that keep no records, because they call themselves seeds without the certificate of one. */
+  readonly #unable = new Set<string>()
   #pool: Pool | undefined
 
-  constructor(calls: Calls, clock: Clock, hasStandIns: boolean) {
+  constructor(calls: Calls, hasStandIns: boolean) {
     this.#calls = calls
-    this.#clock = clock
     this.#hasStandIns = hasStandIns
-    this.#startedAt = clock.now()
   }
 
   /** All replicas. This node may be one. */
@@ -87,28 +75,24 @@ export class Replicas {
     return down.length < COPIES ? [] : down
   }
 
-  /** A member has changed. It may have been upgraded, too. */
+  /** A member has changed. It may have got a seed's certificate, too. */
   changed(name: string): void {
-    this.unable.delete(name)
+    this.#unable.delete(name)
     this.#pool = undefined
   }
 
   /** A member has shown that it keeps no records. It may be this node. */
   passOver(name: string): void {
-    if (this.unable.has(name)) return
-    this.unable.add(name)
+    if (this.#unable.has(name)) return
+    this.#unable.add(name)
     this.#pool = undefined
   }
 
   #current(): Pool {
-    const now = this.#clock.now()
-    if (this.#pool !== undefined && Math.abs(now - this.#pool.madeAt) < POOL_KEPT_MS) return this.#pool
+    if (this.#pool !== undefined) return this.#pool
     const calls = this.#calls
-    const isLearning = now - this.#startedAt < LEARNING_MS
-    const isAble = ({ name, swarmPort }: Member): boolean =>
-      swarmPort > 0 && !this.unable.has(name) && (isLearning || calls.agentVersion(name) !== undefined)
-    const able = [...(this.unable.has(calls.selfName) ? [] : [calls.self]), ...calls.live().filter(isAble)]
-    this.#pool = { members: this.#poolOf(able), byBucket: new Map(), madeAt: now }
+    const able = [calls.self, ...calls.live().filter(({ name }) => calls.isAgent(name))].filter(({ name }) => !this.#unable.has(name))
+    this.#pool = { members: this.#poolOf(able), byBucket: new Map() }
     return this.#pool
   }
 

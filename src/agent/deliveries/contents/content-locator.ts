@@ -13,7 +13,6 @@ import { within } from '../../base/waiting.ts'
 import { isConnectionRefused } from '../../base/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
-import { refusesScheme, SEED_FETCHES } from '../../cluster/calls/compat/error-texts.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import { isLimited, type Member } from '../../cluster/membership/member.ts'
 import type { Node } from '../../cluster/node/node.ts'
@@ -114,7 +113,7 @@ export class ContentLocator {
   constructor(parts: Parts) {
     const { calls, clock } = parts
     this.#parts = parts
-    this.#owners = new Coordinators(calls, () => (isLimited(calls.self) ? [] : calls.seeds()), Infinity)
+    this.#owners = new Coordinators(() => (isLimited(calls.self) ? [] : calls.seeds()), Infinity)
     this.#searches = new SharedSearches(clock)
     calls.handle(CONTENT_OPEN, (params, from) => this.#serveOpen(params, from))
     calls.handle(CONTENT_SEALED, ({ swarmId }) => this.#serveSealed(swarmId))
@@ -133,20 +132,16 @@ export class ContentLocator {
       if (owner.name === calls.selfName) return 'here'
       const answer = await this.#askOwner(owner, source, options)
       isDeclined ||= answer === null && owner.isSenderOnly !== true && !namesLoopback(source.url)
-      const opened = answer === null ? undefined : await this.#openAt(owner, source, answer)
+      const opened = answer === null ? undefined : await this.#openAt(owner, answer)
       if (opened === undefined) avoid.add(owner.name)
       return opened
     }
     const kind = findKind(source.url)
     const ownerKey = kind?.ownerKeyOf?.(source.url) ?? keyOf(source)
     try {
-      const opened = await this.#owners.ask(ownerKey, CONTENT_OPEN, ask, ({ name }, error) => {
-        // An older owner may lack the scheme, or refuse a listing with rules.
-        const isOlder =
-          isPolycastError(error, 'source-unsupported') && kind !== undefined && (kind.lister !== undefined || refusesScheme(error))
-        if (!isOlder && !isNodeFault(error)) throw error
+      const opened = await this.#owners.ask(ownerKey, ask, ({ name }, error) => {
+        if (!isNodeFault(error)) throw error
         avoid.add(name)
-        if (isOlder) return
         log.warn(
           { logCode: 'source-owner-silent', member: name, source: loggable(source.url), reason: asPolycastError(error).message },
           'the owner of the source does not answer; asking the next',
@@ -250,12 +245,10 @@ export class ContentLocator {
     return { name: provider.name, state: isReading ? 'reading' : 'whole', stillMs: { reading: 0, whole: PROBE_EVERY_MS }, ask }
   }
 
-  /** The content that another node has opened for a URL. Undefined if that owner is too old for it. */
-  async #openAt(owner: Member, source: UrlSource, answer: OpenResult): Promise<Opened | undefined> {
+  /** The content that another node has opened for a URL. */
+  async #openAt(owner: Member, answer: OpenResult): Promise<Opened> {
     const { calls, publisher } = this.#parts
     const { holder = owner.name, contentId = '', ticket, rules, warnings } = answer
-    // An owner of version 0.2 applies no ignore file, and delivers an emptied prefix. Its answer is dropped where that matters.
-    if (rules === undefined && (await this.#parts.listings.needsRules(source.url))) return undefined
     const info = holder === calls.selfName ? await publisher.complete(contentId) : undefined
     if (info !== undefined) return openedHere({ ...publisher.ofContent({ ...info, name: ticket.name }), warnings, rules })
     return { ...openedAt({ name: holder }, answer), warnings, rules }
@@ -295,12 +288,7 @@ export class ContentLocator {
       ...(kindOf(url).lister !== undefined ? { takesRules: true } : {}),
       ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
     }
-    const ask = (asked: OpenParams): Promise<OpenResult | null> =>
-      this.#parts.calls.call(owner, CONTENT_OPEN, asked, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
-    const answer = await ask(params)
-    // An owner of version 0.1 answers from memory, without asking the source.
-    const isUnasked = answer?.contentId !== undefined && answer.isCurrent !== true && !options.isFresh
-    return isUnasked ? ask({ ...params, fresh: true }) : answer
+    return this.#parts.calls.call(owner, CONTENT_OPEN, params, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
   }
 
   /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */
@@ -356,7 +344,7 @@ export class ContentLocator {
     const unsupported = (reason: string): Error => fail('source-unsupported', { url: loggable(url), reason })
     // Other nodes must not read this machine's files.
     if (findKind(url) === undefined)
-      throw unsupported(`${SEED_FETCHES} ${SCHEMES.slice(0, -1).join(':, ')}: and ${SCHEMES.at(-1)}: for others`)
+      throw unsupported(`a seed fetches ${SCHEMES.slice(0, -1).join(':, ')}: and ${SCHEMES.at(-1)}: for others`)
     const { headers = {}, key, fresh: isFresh = false, staleIfError: mayBeStale = false, ageMs = 0, avoid, takesRules = false } = params
     const filter = memberSources !== undefined && { memberSources }
     const source: UrlSource = { kind: 'url', url, headers, key: kindOf(url).isProvedByListing ? undefined : key, ...filter }
@@ -366,11 +354,9 @@ export class ContentLocator {
       this.#holderBeside(new Set(avoid)),
     )
     const { holder, warnings = [], rules = [] } = content
-    // An older caller knows nothing of rules, so its receivers would remove their own files at the paths that the rules leave out. After
-    // this refusal the caller reads the prefix itself.
-    if (rules.length > 0 && !takesRules) throw unsupported(`it has rules, and ${caller} is of an older version`)
     return {
       ...answerOf(content),
+      // An agent of 0.6.0 asks once more without this.
       isCurrent: true,
       ...(urlResolver.proved(source, content, caller) && { isPrivate: true }),
       ...(holder !== undefined && { holder }),

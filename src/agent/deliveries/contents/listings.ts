@@ -53,12 +53,6 @@ export class Listings {
   leftOutOf(url: string): LeftOut {
     return kindOf(url).lister === undefined ? {} : (this.#leftOut.get(unsignedUrl(url)) ?? { warnings: [], rules: [] })
   }
-
-  /** See `Lister`. */
-  async needsRules(url: string): Promise<boolean> {
-    const lister = await this.listerOf(url)
-    return lister?.needsRules !== undefined && this.#turns.run(unsignedUrl(url), () => lister.needsRules!(url))
-  }
 }
 
 /**

@@ -83,7 +83,7 @@ export class SiteShare {
 
   async #ask(members: readonly Member[], uses: Both<boolean>): Promise<Both<number> | undefined> {
     const { calls, closing } = this.#node
-    const [name = calls.selfName] = members.flatMap((member) => (calls.supports(member.name, 'site-rate') ? member.name : [])).toSorted()
+    const [name = calls.selfName] = members.flatMap((member) => (calls.isAgent(member.name) ? member.name : [])).toSorted()
     if (name === calls.selfName) return this.#count(name, uses)
     return calls.call({ name }, SITE_SHARE, uses, { timeoutMs: PERIOD_MS, signal: closing }).catch(() => undefined)
   }

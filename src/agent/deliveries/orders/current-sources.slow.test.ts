@@ -251,23 +251,3 @@ test('a key that the order gives joins URLs that have nothing else in common', a
   assert.equal(first!.contentId, second!.contentId)
   assert.equal(sources[0]!.fetches + sources[1]!.fetches, 1)
 })
-
-test('an owner of version 0.1, which answers from its cache, is made to ask the source', async (t) => {
-  const bed = await Bed.open(t, ['n1'])
-  const owner = await bed.cluster.start('seed1', { role: 'seed' })
-  bed.cluster.announce(owner)
-  const [old, now] = [randomBytes(KIB), randomBytes(KIB)]
-  bed.cluster.source(URL_A, old)
-  const known = await (await owner.publish({ url: URL_A }, {})).sealed
-  bed.cluster.source(URL_A, now)
-  const asked: unknown[] = []
-  owner.onCall('content.open', async (params) => {
-    asked.push((params as { fresh?: boolean }).fresh)
-    if (asked.at(-1) === true) return { ticket: (await owner.publish({ url: URL_A }, {})).ticket }
-    const { contentId, totalBytes } = known
-    return { ticket: { swarmId: contentId, trackers: [owner.address], name: 'a' }, contentId, totalBytes }
-  })
-  owner.onCall('content.sealed', async () => ({ state: 'unknown' }))
-  assert.equal((await bed.of('n1').get({ source: URL_A }).done).contentId, idOf(now))
-  assert.deepEqual(asked, [undefined, true])
-})

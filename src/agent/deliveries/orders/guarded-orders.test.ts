@@ -8,20 +8,21 @@ import { DELIVERY_OFFER, NO_TICKET } from './delivery-messages.ts'
 import { headOf, ORDER_KEY, subjectOf } from './failover/order-records.ts'
 import { Bed, receiptOf } from './testing/test-bed.ts'
 
-test('an older agent neither receives nor inherits an order with a limit', async (t) => {
+test('an agent before 0.6.0 is refused with advice, as a receiver and as a sender', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
-  bed.node('n2').handlers.delete('delivery.guard')
+  bed.cluster.protocols.set('old', 7)
+  await bed.start('old')
   const source = await bed.file('f', Buffer.from('x'))
-  const info = await bed.awaited(bed.send('n1', { source, selector: 'all', placing: { maxDelete: '1' } }))
-  assert.equal(receiptOf(info, 'n2').error?.code, 'member-outdated')
-  const copy = bed.of('n1').records.held(subjectOf(info.id))
-  assert.deepEqual(Object.keys(valueOf(copy?.get(ORDER_KEY)) as object), ['guarded'])
-  assert.equal(headOf(copy)?.placing?.maxDelete, '1')
+  const info = await bed.awaited(bed.send('n1', { source, selector: 'all' }))
+  assert.deepEqual([receiptOf(info, 'n2').status, receiptOf(info, 'old').error?.code], ['done', 'member-outdated'])
+  assert.match(receiptOf(info, 'old').error!.advice, /Install 0\.6\.0 or later on old/)
+  assert.ok(!bed.cluster.calls.some((call) => call.includes('>old ')))
+  await assert.rejects(bed.node('old').call(bed.node('n1').address, 'orders.time', {}, { timeoutMs: 1000 }), { code: 'member-outdated' })
 })
 
 test('an order with a numbered flag goes only to members of that number, and its offer and its copy name the number', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])
-  bed.cluster.protocols.set('n3', 0)
+  bed.cluster.protocols.set('n3', 8)
   await bed.start('n3')
   const { handlers } = bed.node('n2')
   const [handler, offers] = [handlers.get('delivery.offer')!, [] as unknown[]]
@@ -29,25 +30,14 @@ test('an order with a numbered flag goes only to members of that number, and its
     offers.push(params)
     return handler(params, from)
   })
-  // No flag has a number yet, so another ability stands in for one.
-  const placing: object = { ['delivery-waits' satisfies Feature]: true }
+  const placing: object = { ['isPrivate' satisfies Feature]: true }
   const info = await bed.awaited(bed.send('n1', { source: await bed.file('f', Buffer.from('x')), selector: 'all', placing }))
   assert.deepEqual([receiptOf(info, 'n2').status, receiptOf(info, 'n3').error?.code], ['done', 'member-outdated'])
   assert.ok(!bed.cluster.calls.includes('n1>n3 delivery.offer'))
   const copy = bed.of('n1').records.held(subjectOf(info.id))
-  // Agents without a number refuse a message that has no id.
   for (const { id, needs } of [offers[0], valueOf(copy?.get(ORDER_KEY))] as { id?: string; needs?: object }[])
-    assert.deepEqual({ id, needs }, { id: undefined, needs: { protocol: 1, id: info.id } })
+    assert.deepEqual({ id, needs }, { id: undefined, needs: { protocol: 9, id: info.id } })
   assert.equal(headOf(copy)?.id, info.id)
-})
-
-test('a member that would take several sources for their directory gets no offer', async (t) => {
-  const bed = await Bed.open(t, ['n1'])
-  bed.cluster.protocols.set('n2', 7)
-  await bed.start('n2')
-  const { contentId } = await bed.awaited(bed.send('n1', { source: await bed.file('f', Buffer.from('x')), selector: 'all' }))
-  const order = { source: contentId!, selector: 'all', sources: ['f'], uploaded: { mode: 0o777, modifiedAtMs: 0 } }
-  assert.equal(receiptOf(await bed.awaited(bed.send('n1', order)), 'n2').error?.code, 'member-outdated')
 })
 
 test('an agent refuses an offer that needs a higher number than it has', () => {

@@ -210,14 +210,6 @@ test('a member that tells an impossible time blocks no order', async (t) => {
   }
 })
 
-test('an agent without the clock of orders is not asked for its time', async (t) => {
-  const bed = await Bed.open(t, ['n1'])
-  bed.cluster.protocols.set('r', 0)
-  await bed.start('r')
-  await deliver(bed, 'n1', NEW)
-  assert.ok(!bed.cluster.calls.includes('n1>r orders.time'))
-})
-
 test('a later order that was cancelled or failed gives way to the one before', async (t) => {
   const bed = await Bed.open(t, ['n1', 'r'])
   const [held, release] = gate()

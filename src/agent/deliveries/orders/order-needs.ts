@@ -1,12 +1,10 @@
 /**
  * Keeps an order from agents that would ignore one of its flags (docs/specs/03-deliveries.md §2).
  *
- * An offer or a copy names the protocol number that its flags need, in the field `needs`. Its id moves into that field. So an agent
- * that does not know the field finds no id and refuses the order, also if its sender has not yet heard that it was downgraded.
+ * An offer or a copy names the protocol number that its flags need, in the field `needs`, which then also holds its id. So the member
+ * itself refuses the order, also if its sender has not yet heard that it was downgraded.
  */
 import { z } from 'zod'
-import { isUnnumbered } from '../../cluster/calls/compat/unnumbered-orders.ts'
-import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { CHECK_FIELDS, type FileAttributes, type Placing } from '../../../outputs/placing.ts'
@@ -18,32 +16,24 @@ interface Flagged {
   readonly attributes?: FileAttributes
 }
 
-/** The fields that an order has in its `placing` and its `steps`, without those that an older agent may ignore. */
-export function flagsOf({ placing, steps }: Flagged) {
-  const flags = Object.keys({ ...placing, ...steps }).filter((flag) => !CHECK_FIELDS.some((field) => field === flag))
-  return flags as Exclude<keyof Placing | keyof Steps, 'isUnprivileged' | (typeof CHECK_FIELDS)[number]>[]
-}
+/** The fields of `placing` and `steps` that every agent of the cluster knows, or may ignore. */
+const COMMON_FLAGS = [
+  ...(['replace', 'mode', 'owner', 'group', 'times', 'delete', 'spare', 'maxDelete', 'dryRun', 'isUnprivileged', ...CHECK_FIELDS] as const),
+  ...(['isRelease', 'keep', 'hook', 'isBatched', 'undoes', 'before', 'shared', 'isForced', 'once', 'check', 'showsOutput'] as const),
+  ...(['images', 'load', 'window', 'program'] as const),
+]
 
 /** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
 export function featuresOf(order: Flagged): Feature[] {
-  const flags: Feature[] = flagsOf(order).flatMap((flag) => (isUnnumbered(flag) ? [] : [flag]))
+  const own = Object.keys({ ...order.placing, ...order.steps }).filter((flag) => !COMMON_FLAGS.some((common) => common === flag))
+  const flags: Feature[] = own as Exclude<keyof Placing | keyof Steps, (typeof COMMON_FLAGS)[number]>[]
   if (((order.attributes?.mode ?? 0) & STICKY) !== 0) flags.push('sticky-directories')
   return order.placing?.replace === true && order.placing.spare !== undefined ? [...flags, 'replace-spares'] : flags
 }
 
-/**
- * Whether this node is outbound, and keeps an order from the standbys that know no outbound members, since they would take it for lost.
- * A rollout to such older agents is the exception. They cannot ask this node for their turn, so an older seed has to take it over.
- */
-export function shunsOlderStandbys(calls: Calls, { rollout, members }: { readonly rollout?: unknown; readonly members: object }): boolean {
-  const isOlder = (name: string): boolean => calls.isLive(name) && !calls.supports(name, 'outbound-members')
-  if (calls.self.outbound === undefined) return false
-  return rollout === undefined || !calls.seeds().some(({ name }) => isOlder(name)) || !Object.keys(members).some(isOlder)
-}
-
 /** An offer or a copy as it travels. It keeps its type, because `readingNeeds` gives the id back. */
-export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message, further: readonly Feature[] = []): Message {
-  const protocol = protocolFor([...featuresOf(message), ...further])
+export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message): Message {
+  const protocol = protocolFor(featuresOf(message))
   if (protocol === 0) return message
   const { id, ...rest } = message
   return { ...rest, needs: { protocol, id } } as unknown as Message

@@ -50,16 +50,6 @@ for (const [title, option, order, expected] of [
   })
 }
 
-test('an older agent takes an order with a priority, and a warning names it', async (t) => {
-  const bed = await Bed.open(t, ['n1', 'n2'])
-  bed.cluster.protocols.set('old', 2)
-  await bed.start('old')
-  const order = { source: await bed.file('a', randomBytes(8 * KIB)), selector: 'all', id: 'd1' }
-  const { state, warnings } = await bed.send('n1', { ...order, priority: 'low' })
-  assert.deepEqual([state, warnings], ['done', ['These members ignore the priority low, because their agents are too old: old.']])
-  await assert.rejects(bed.send('n1', { ...order, priority: 'high' }), /with another priority/)
-})
-
 test('when one of many receivers yields, it is found, and every node shows it until it stops yielding', async (t) => {
   const bed = await heldBed(t, ['s', ...Array.from({ length: 9 }, (_, at) => `n${at}`)])
   const { id } = await bed.of('s').send({ source: await bed.file('a', randomBytes(8 * KIB)), selector: 'all' })

@@ -73,7 +73,7 @@ export class Ranks {
   async exchange(name: string): Promise<TimeParams | undefined> {
     const { calls, closing: signal } = this.#parts
     if (name === calls.selfName) return this.#told
-    if (!calls.supports(name, 'order-ranks')) return undefined
+    if (!calls.isAgent(name)) return undefined
     // A silent member is passed over.
     const told = await calls.call({ name }, ORDERS_TIME, this.#told, { timeoutMs: CALL_TIMEOUT_MS, signal }).catch(() => undefined)
     return told && (this.observe(told.time) ? told : {})
@@ -82,7 +82,7 @@ export class Ranks {
   /** The times of this node, most of the replicas and at least one receiver. If none of these has a time, it waits for all. */
   async #times(selected: Iterable<string>): Promise<(number | undefined)[]> {
     const { calls, clock } = this.#parts
-    const isUp = (name: string): boolean => name !== calls.selfName && calls.isLive(name) && calls.supports(name, 'order-ranks')
+    const isUp = (name: string): boolean => name !== calls.selfName && calls.isLive(name) && calls.isAgent(name)
     const [replicas, receivers] = [this.#replicas(), [...selected].filter(isUp).slice(0, ASKED_RECEIVERS)]
     const times = new Map([[calls.selfName, this.now()]])
     const countOf = (names: string[]): number => names.filter((name) => times.has(name)).length
@@ -100,8 +100,7 @@ export class Ranks {
   }
 
   #replicas(): string[] {
-    const { calls, records } = this.#parts
-    return records.replicas.of(SUBJECT).flatMap(({ name }) => (calls.supports(name, 'order-ranks') ? name : []))
+    return this.#parts.records.replicas.of(SUBJECT).map(({ name }) => name)
   }
 
   get #told(): TimeParams {

@@ -54,7 +54,6 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
     ...unmatchedWarning(order),
     ...platformWarning(order),
     ...shadowWarning(order),
-    ...priorityWarning(order),
   ]
   return {
     id: order.id,
@@ -119,11 +118,6 @@ export function isOnlyOwed({ members, owed }: DeliveryInfo): boolean {
 
 function unmatchedWarning({ unmatched }: ShownOrder): string[] {
   return unmatched === undefined ? [] : [`At the time of the order, no machine had ${listOf(unmatched)}.`]
-}
-
-function priorityWarning({ priority, ignoringPriority: names }: ShownOrder): string[] {
-  if (names === undefined) return []
-  return [`These members ignore the priority ${priority}, because their agents are too old: ${listOf(names)}.`]
 }
 
 function platformWarning({ name, members }: ShownOrder): string[] {

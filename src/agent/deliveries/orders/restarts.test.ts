@@ -135,22 +135,6 @@ test('an offer is repeated to a member that did not know the call yet', async (t
   assert.equal(delivery.info().state, 'done')
 })
 
-test('a member whose agent would leave out the rights of an order does not get it', async (t) => {
-  const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
-  bed.node('n3').handlers.delete('delivery.place')
-  const source = await bed.file('f', randomBytes(KIB))
-  const delivery = await bed.of('n1').send({ source, selector: 'all', dest: 'f', placing: { mode: '0600' } })
-  await passUntil(bed.clock, () => delivery.info().state !== 'running')
-  assert.equal(receiptOf(delivery.info(), 'n2').status, 'done')
-  assert.equal(receiptOf(delivery.info(), 'n3').error?.code, 'member-outdated')
-  assert.equal(bed.node('n3').outputs, 0)
-  // The sender does not have it, and so can't tell that it is no directory.
-  bed.node('n1').disk.contents.clear()
-  const plain = await bed.of('n1').send({ source: delivery.info().contentId!, selector: 'name=n3', dest: 'f', placing: { replace: true } })
-  await passUntil(bed.clock, () => plain.info().state !== 'running')
-  assert.equal(receiptOf(plain.info(), 'n3').status, 'done')
-})
-
 test('a late receipt corrects a delivery that has ended', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])
   const bytes = randomBytes(4 * KIB)

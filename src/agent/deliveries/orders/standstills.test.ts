@@ -21,14 +21,13 @@ test('a delivery names the cause of each member, asks only a few, and drops the 
   const bed = await Bed.open(t, ['s'])
   const [opened, open] = gate()
   bed.cluster.pieceGate = () => opened
-  bed.cluster.protocols.set('n5', 0)
   for (const name of names) await bed.start(name)
   for (const name of names) bed.node(name).waitsFor = 'the disk'
   const delivery = await bed.of('s').send({ source: await bed.file('f', randomBytes(4 * KIB)), selector: 'all', dest: 'f' })
   await until(() => delivery.info().members.every(({ state }) => state === 'receiving'))
   assert.equal(delivery.info().notice, undefined)
-  const others = 'n1, n2, n3 and 1 more: waiting for the disk.'
-  await noticed(bed, delivery, `No progress. ${others} n5: the agent is too old to say why. 2 more were not asked.`)
+  const others = 'n1, n2, n3 and 2 more: waiting for the disk.'
+  await noticed(bed, delivery, `No progress. ${others} 2 more were not asked.`)
   await pass(bed.clock, 20_000)
   assert.equal(bed.logged.filter((line) => line.startsWith('s: a delivery makes no progress')).length, 1)
 

@@ -95,7 +95,7 @@ export class YieldWatches {
   async #ask(member: string, params: YieldingParams): Promise<YieldingMembers> {
     const { calls } = this.#parts
     const isHere = member === calls.selfName
-    if (!isHere && !(calls.isLive(member) && calls.supports(member, 'priorities'))) return []
+    if (!isHere && !calls.isLive(member)) return []
     const asked = isHere ? this.#here(params) : calls.call({ name: member }, CONTENT_YIELDING, params, { timeoutMs: LOOK_MS })
     // The transfer itself reports a member that does not answer.
     const answer = await asked.catch(() => undefined)

@@ -30,8 +30,8 @@ export interface Trial {
   readonly program: Program
   readonly deliveryId: string
   readonly trialMs: number
-  /** The time in which the new agent has to reach a seed. Version 0.5 leaves it out, and ends the whole trial after `trialMs`. */
-  readonly reachMs?: number
+  /** The time in which the new agent has to reach a seed. */
+  readonly reachMs: number
   /** Counts the attempts for this delivery, this one included, but not the inconclusive ones. */
   readonly tries: number
   /** Counts the earlier attempts that have proved nothing. */

@@ -24,8 +24,3 @@ test('an outage lengthens the trial, and a program that loses its seed for good 
   assert.equal(await passesAt(TRIAL, (second) => second <= 10 || second >= 30), 50)
   assert.equal(await passesAt(TRIAL, (second) => second <= 29), undefined)
 })
-
-test('under the old process of version 0.5 the trial ends before that process ends it', async () => {
-  assert.equal(await passesAt({ trialMs: 30_000 }, (second) => second >= 5), 27)
-  assert.equal(await passesAt({ trialMs: 30_000 }, (second) => second <= 20), undefined)
-})

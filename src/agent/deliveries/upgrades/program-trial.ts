@@ -21,8 +21,6 @@ const PAUSE_MS = 500
 const MAX_GAP_MS = 10_000
 /** A new agent that has passed its trial has this long to stop. */
 const STOPPING_MS = 45_000
-/** The old process of version 0.5 ends the new one `trialMs` after its start, so the trial has to be over this much earlier. */
-const OLD_MARGIN_MS = 3000
 
 export interface Supervision {
   /** Stops the new agent when it resolves. */
@@ -39,7 +37,7 @@ export interface Supervision {
  */
 export async function superviseTrial(
   folder: ProgramFolder,
-  { program, trialMs, reachMs = trialMs }: Trial,
+  { program, trialMs, reachMs }: Trial,
   { ended, switchesMs, onStarted }: Supervision,
 ): Promise<'passed' | 'stopped' | Pick<Trial, 'failure' | 'isSilent'>> {
   const hasPassed = (): boolean => folder.read().current?.sha256 === program.sha256
@@ -91,12 +89,12 @@ export async function soak(
 ): Promise<boolean> {
   let answeredAt: number | undefined
   // The old process normally ends this one sooner, but it may have been killed.
-  for (let keptMs = 0; ageMs() < (reachMs ?? trialMs) + 2 * trialMs + STOPPING_MS; await pause(clock, PAUSE_MS)) {
+  for (let keptMs = 0; ageMs() < reachMs + 2 * trialMs + STOPPING_MS; await pause(clock, PAUSE_MS)) {
     if (!(await ping())) continue
     if (answeredAt === undefined) await onConnected()
     else if (ageMs() - answeredAt <= MAX_GAP_MS) keptMs += ageMs() - answeredAt
     answeredAt = ageMs()
-    if (reachMs === undefined ? answeredAt >= trialMs - OLD_MARGIN_MS : keptMs >= trialMs) return true
+    if (keptMs >= trialMs) return true
   }
   return false
 }

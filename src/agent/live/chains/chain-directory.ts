@@ -4,7 +4,6 @@ import { carriedOver, type Clear } from '../../../core/live/clears.ts'
 import { ASKED_HOLDERS, type Candidates } from '../../../core/live/holders.ts'
 import { covers } from '../../../core/live/topic-names.ts'
 import type { Clock } from '../../base/time/clock.ts'
-import { OutdatedMembers } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { chainId } from '../../base/rights/member-limits.ts'
 import { rendezvousOrder, weightOf } from '../../base/rendezvous.ts'
@@ -60,8 +59,6 @@ export class Directory {
   /** The announced clears and the vouched chains, by epoch and then by the node that announces them. */
   readonly #clears: Map<string, Map<string, readonly Clear[]>> = new Map()
   readonly #vouched: Map<string, Map<string, Listed>> = new Map()
-  /** Members whose version has no chains. */
-  readonly unable = new OutdatedMembers((node) => this.nodes.call(node))
   /** Whether the publisher has said that it removed this epoch. The part that remembers such removals sets this. */
   isRemoved: (epoch: string) => boolean = () => false
 
@@ -130,10 +127,9 @@ export class Directory {
   /** The nodes that may hold a copy of a topic's retained values, the likeliest first. This node may be among them. */
   replicas(publisher: string, { name }: Named): string[] {
     const all = [...this.candidates(publisher, name).all()].map((node) => ({ name: node }))
-    const ranked = rendezvousOrder(all, `${publisher} ${name}`).map((one) => one.name)
-    // This node may not have found out yet which of the members without a version are too old to hold one.
-    const known = ranked.filter((node) => node === this.#calls.selfName || this.#calls.agentVersion(node) !== undefined)
-    return [...new Set([...known.slice(0, ASKED_HOLDERS), ...ranked.slice(0, ASKED_HOLDERS)])]
+    return rendezvousOrder(all, `${publisher} ${name}`)
+      .slice(0, ASKED_HOLDERS)
+      .map((one) => one.name)
   }
 
   /** The nodes among which the holders of a topic are chosen. */
@@ -145,15 +141,11 @@ export class Directory {
     }
   }
 
-  /**
-   * Whether a node can hold copies. Gossip brings a member's version later than the member itself, so a member without a version counts
-   * until a call shows that it is too old.
-   */
+  /** Whether a node can hold copies. */
   canHold(node: string): boolean {
     const calls = this.#calls
-    const isAble = calls.agentVersion(node) !== undefined || (!this.unable.has(node) && (calls.member(node)?.swarmPort ?? 0) > 0)
     const member = calls.member(node)
-    return (member === undefined || canServeAll(member)) && (node === calls.selfName || (this.isUp(node) && isAble))
+    return (member === undefined || canServeAll(member)) && (node === calls.selfName || (this.isUp(node) && calls.isAgent(node)))
   }
 
   listed(publisher: string, named: Named): Listed | undefined {

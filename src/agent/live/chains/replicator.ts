@@ -5,9 +5,8 @@
 import { Holders } from '../../../core/live/holders.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { Throttle } from '../../base/time/throttle.ts'
-import { OutdatedMembers } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { ChainHost } from './chain.ts'
-import { CHAIN_KEEP, CHAIN_PUSH, type KeepParams } from './chain-messages.ts'
+import { CHAIN_KEEP, type KeepParams } from './chain-messages.ts'
 
 /** The node that has the values. */
 export interface ReplicationSource {
@@ -38,8 +37,6 @@ export class Replicator {
   readonly #source: ReplicationSource
   readonly #holders: Holders
   readonly #throttle: Throttle
-  /** Holders whose version has no `chain.keep`. They keep the last batch in memory. */
-  readonly #outdated = new OutdatedMembers()
   #isClosed = false
 
   constructor(host: ChainHost, source: ReplicationSource) {
@@ -64,7 +61,6 @@ export class Replicator {
 
   /** Handles a node that has come, gone or restarted. */
   changed(node: string): void {
-    this.#outdated.delete(node)
     if (node !== this.#source.publisher && this.#holders.changed(node, this.#host.directory.canHold(node))) this.poke()
   }
 
@@ -103,11 +99,10 @@ export class Replicator {
 
   /** Returns the reason why the node has no copy, or undefined if it has one. */
   async #give(name: string, offer: KeepParams, version: string, until: number): Promise<string | undefined> {
-    const { calls, directory, log, time } = this.#host
+    const { calls, log, time } = this.#host
     const options = { timeoutMs: TIMEOUT_MS }
     try {
-      if (this.#outdated.has(name)) await calls.call({ name }, CHAIN_PUSH, offer, options)
-      else if (!(await calls.call({ name }, CHAIN_KEEP, offer, options)).isKept) {
+      if (!(await calls.call({ name }, CHAIN_KEEP, offer, options)).isKept) {
         if (this.#isClosed || time.now() >= until) return 'It is still fetching or writing the values.'
         // An offer has the publisher's time, so a repeated one is made anew.
         return await this.#give(name, await this.#source.offer(), version, until)
@@ -115,10 +110,7 @@ export class Replicator {
       this.#holders.confirmed(name, version)
       return undefined
     } catch (error) {
-      // A push names no publisher, so only the publisher itself can fall back to it.
-      if (offer.publisher === calls.selfName && this.#outdated.note(name, CHAIN_KEEP, error)) return this.#give(name, offer, version, until)
       this.#holders.failed(name)
-      directory.unable.note(name, CHAIN_PUSH, error)
       const reason = asPolycastError(error).message
       log.debug({ member: name, reason }, 'a member did not take a copy of retained values')
       return reason

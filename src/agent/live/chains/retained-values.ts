@@ -1,10 +1,9 @@
 /** The retained values of all topics as this node sees them: reads the values of keys, and clears values (docs/specs/16-chains.md §11). */
 import { clearOf, type Clear } from '../../../core/live/clears.ts'
 import { HOLDERS } from '../../../core/live/holders.ts'
-import { LastValues, type Value } from '../../../core/live/last-values.ts'
+import type { LastValues, Value } from '../../../core/live/last-values.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import { Queues } from '../../base/queues.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import { CHAIN_CLEAR, CHAIN_VALUES, type ClearParams, type Progress, type ValuesParams, type ValuesResult } from './chain-messages.ts'
 import type { HeldCopies } from './held-copies.ts'
@@ -93,10 +92,8 @@ export class Retained {
 
   async #find(chain: Chain): Promise<Found | undefined> {
     if (chain instanceof OwnChain) return this.#fromOwn(chain)
-    const found = await this.#pull(chain, chain.publisher)
-      .catch(ifTooOld(CHAIN_VALUES, () => 'too-old' as const))
-      .catch((error: unknown) => this.#noteSilence(chain.publisher, error))
-    return found === 'too-old' ? this.#fromLog(chain) : (found ?? this.#fromHolders(chain))
+    const found = await this.#pull(chain, chain.publisher).catch((error: unknown) => this.#noteSilence(chain.publisher, error))
+    return found ?? this.#fromHolders(chain)
   }
 
   async #fromOwn(chain: OwnChain): Promise<Found> {
@@ -107,19 +104,6 @@ export class Retained {
   #fromCopy(epoch: string): Found | undefined {
     const copy = this.#held.get(epoch)
     return copy && { table: copy.values, tip: copy.tip, now: copy.now, clears: this.#host.directory.clears(copy.head) }
-  }
-
-  /** A publisher of an earlier version keeps no values, so they are taken from as much of its log as is left. */
-  async #fromLog(chain: Chain): Promise<Found | undefined> {
-    const table = new LastValues()
-    try {
-      await chain.locate(() => ({ last: 1, ageMs: 0 }), AbortSignal.timeout(TIMEOUT_MS))
-      const { tip } = chain
-      await chain.replay(0, (batch) => table.add(batch))
-      return { table, tip, now: chain.now(), clears: [] }
-    } catch (error) {
-      return this.#noteSilence(chain.publisher, error)
-    }
   }
 
   /** Asks all holders how far they are, and takes the values from the one that is furthest. */

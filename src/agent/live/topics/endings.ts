@@ -8,11 +8,9 @@ import { hash, randomInt } from 'node:crypto'
 import { earlierOf, endingsOf, type Ending } from '../../../core/live/losses.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
 import { asPolycastError } from '../../base/errors.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { ChainState } from '../../cluster/gossip/chain-gossip.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import { parse, type Listed } from '../chains/chain-directory.ts'
-import { CHAIN_READ } from '../chains/chain-messages.ts'
 import { RemovalGaps } from './removal-gaps.ts'
 import type { Source } from './topic-api.ts'
 import { toldRemoval, TOPIC_FATE, type Fate, type Removal, type RemovalPage } from './topic-calls.ts'
@@ -180,9 +178,7 @@ export class Endings {
   async #fateAt(name: string, epoch: string): Promise<Fate> {
     const { calls } = this.#host
     const options = { timeoutMs: CALL_TIMEOUT_MS }
-    const byReading = async (): Promise<Fate> =>
-      (await calls.call({ name }, CHAIN_READ, { epoch, where: { number: 0, count: 0 } }, options)) === null ? 'unknown' : 'kept'
-    return calls.call({ name }, TOPIC_FATE, { epoch }, options).then(({ fate }) => fate, ifTooOld(TOPIC_FATE, byReading))
+    return calls.call({ name }, TOPIC_FATE, { epoch }, options).then(({ fate }) => fate)
   }
 
   #headChanged({ publisher, head: { kind, name: topic, epoch }, isGone }: Listed & { readonly isGone: boolean }): void {

@@ -1,6 +1,5 @@
 /** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
 import type { Clock } from '../../base/time/clock.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../deliveries/orders/deliveries.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
@@ -70,8 +69,7 @@ export function agentSources(parts: BoardParts, signer?: Asker['signer']): Board
     async swarm(name, delivery) {
       if (name !== calls.selfName && !viewers.seesAll(signer) && (await cluster.find(delivery, signer))?.origin !== calls.selfName)
         return viewers.noticeFor(signer)!
-      const tooOld = ifTooOld(BOARD_SWARM, () => ({ swarm: 'Its agent is too old to tell its peers and chunks.' }))
-      const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery, ...viewers.shown({ signer }) }, CALL_OPTIONS).catch(tooOld)
+      const { swarm } = await calls.call({ name }, BOARD_SWARM, { delivery, ...viewers.shown({ signer }) }, CALL_OPTIONS)
       if (swarm !== undefined) return swarm
       if ((await cluster.find(delivery, signer))?.isImage === true)
         return 'Each layer of an image has a swarm of its own. See: polycast image why'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '../../cluster/membership/member.ts'
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
-import { examineOwnLink, examineThroughSeeds, unseenFindings, withClocks, type OutboundGossip } from './outbound-findings.ts'
+import { examineOwnLink, examineThroughSeeds, withClocks, type OutboundGossip } from './outbound-findings.ts'
 
 const ANSWERED: PortAnswer = { result: 'answered', reason: '' }
 const SILENT: PortAnswer = { result: 'silent', reason: 'no answer within 4000 ms' }
@@ -89,14 +89,6 @@ test('an outbound member without a standing link calls nobody, and reports only 
   assert.deepEqual((await examine(gossip)).examined, [])
   const { called, findings } = await examine(gossip, ANSWERED, SEED)
   assert.deepEqual([called, findings], [[], own])
-})
-
-test('older agents are named only if they run and there are outbound members', () => {
-  const older = Array.from({ length: 10 }, (_, at) => memberOf(`old${at}`, { protocol: 0 }))
-  assert.match(unseenFindings([...older, outboundOf('a', 'a')])[0]!.evidence[0]!, /old0, .*old7, and 2 more$/)
-  assert.deepEqual(unseenFindings([...older, outboundOf('a', 'a', 'left')]), [])
-  const harmless = [memberOf('dead', { protocol: 0, status: 'dead' }), memberOf('serf', { protocol: 0, swarmPort: 0 })]
-  assert.deepEqual(unseenFindings([SEED, ...harmless, outboundOf('a', 'a')]), [])
 })
 
 test('a wrong clock that a member has reported comes before its other findings', async () => {

@@ -8,12 +8,10 @@ import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { Examination, Finding } from '../../cluster/gossip/examination/findings.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import { hasFeature } from '../../cluster/membership/protocol.ts'
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 
 /** The most members that are examined through seeds for one report. Dead members come first. */
 const MAX_EXAMINED = 64
-const MAX_NAMED = 8
 /** The size of a large test call, which is enough to fill packets of any usual MTU. */
 const LARGE_CALL_BYTES = 10_000
 
@@ -76,22 +74,6 @@ export function withClocks(examined: readonly Examination[], clocks: readonly Re
 export function examineOwnLink({ self, linkProblem }: OutboundGossip): Examination {
   const findings = linkProblem === undefined ? [] : [ownLinkMissing(self, linkProblem)]
   return { name: self.name, address: formatAddress(self.address, self.gossipPort), status: 'self', findings }
-}
-
-/** Warns of older agents in a cluster that has outbound members. */
-export function unseenFindings(members: readonly Member[]): Finding[] {
-  const older = members.filter((one) => isLive(one) && one.swarmPort > 0 && !hasFeature(one.protocol, 'outbound-members'))
-  if (older.length === 0 || members.every(({ outbound, status }) => outbound === undefined || status === 'left')) return []
-  const names = older.slice(0, MAX_NAMED).map(({ name }) => name)
-  return [
-    {
-      code: 'outbound-unseen',
-      severity: 'warning',
-      sentence: 'Agents before 0.4.0 do not see the outbound members, so orders, events and queries that are given there leave them out.',
-      evidence: [`older agents: ${names.join(', ')}${older.length > names.length ? `, and ${older.length - names.length} more` : ''}`],
-      advice: 'Give such orders at newer agents, or upgrade these.',
-    },
-  ]
 }
 
 function ownLinkMissing({ name }: Member, problem: string): Finding {

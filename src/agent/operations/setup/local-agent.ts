@@ -16,7 +16,6 @@ import { strangerAt } from '../../base/serving/api-listener.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import type { FullExamination } from '../doctor/report.ts'
 import { apiOf } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import type { AgentInfo, ErrorReply } from '../../api/http/schemas/schemas.ts'
@@ -55,12 +54,6 @@ export async function isReady(config: AgentConfig): Promise<boolean> {
 /** The members that the agent knows, itself included. None if it does not answer. */
 export async function listMembers(config: AgentConfig): Promise<readonly Member[]> {
   return (await request(config, 'GET /v1/members', true))?.members ?? []
-}
-
-/** The doctor's findings on a member. Undefined if the agent does not answer. */
-export async function examineMember(config: AgentConfig, target: string): Promise<FullExamination | undefined> {
-  const report = await request(config, 'POST /v1/doctor', true, { target })
-  return report?.examined?.find(({ name }) => name === target)
 }
 
 /** Sets tags as `polycast tags --set` does, so they last over restarts. Errors: those that the agent answers, api-unreachable. */

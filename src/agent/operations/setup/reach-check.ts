@@ -6,13 +6,12 @@ import { formatAddress, isLoopback } from '../../base/addresses.ts'
 import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
 import { awakeClock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
-import { isPresentProblem } from '../../cluster/gossip/examination/present-problem.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { requestReach, type SwarmPlace } from '../../base/certificates/join-client.ts'
 import { readMaterial } from '../../base/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
-import { examineMember, findAgent, listMembers } from './local-agent.ts'
+import { findAgent, listMembers } from './local-agent.ts'
 import { changeOrdinaryMark } from './ordinary-mark.ts'
 import { hearWitnesses, judgeReach, type Finding, type OwnSide } from './reach-verdict.ts'
 
@@ -49,7 +48,7 @@ export interface Reach {
   /** The member that has reached this machine. */
   readonly reachedBy?: string
   readonly problem?: PolycastError
-  /** Set if a seed that this machine has reached cannot connect back to it, and that seed supports outbound members. */
+  /** Set if a seed that this machine has reached cannot connect back to it. */
   readonly isUndialled?: boolean
 }
 
@@ -153,28 +152,15 @@ async function ask(config: AgentConfig, own: OwnSide, asked: Asked, signal: Abor
     return {
       problem,
       isFinding: problem.code !== 'members-not-met',
-      isUndialled: problem.code !== 'name-in-use' && answer.isSeed && answer.knowsOutbound === true,
+      isUndialled: problem.code !== 'name-in-use' && answer.isSeed,
     }
   } catch (raw) {
     const error = asPolycastError(raw)
     if (['clocks-differ', 'certificate-revoked', 'certificate-replaced', 'certificate-lapsed'].includes(error.code))
       return { problem: error, isFinding: true }
-    if (error.code === 'bad-request' && asked.name !== undefined) return askOlderMember(config, own, asked.name)
     const reason = error.code === 'seed-unreachable' ? String(error.params['reason']) : error.message.replace(/\.$/, '')
     return notMet(own, `${formatAddress(asked.host, asked.port)}: ${reason}`)
   }
-}
-
-/**
- * An older member does not support the `reach` request, so the doctor is used instead. It has the member try this machine's swarm port, and
- * tests gossip from this side.
- */
-async function askOlderMember(config: AgentConfig, own: OwnSide, member: string): Promise<Finding> {
-  const examined = await examineMember(config, member)
-  const fault = examined?.findings.find(isPresentProblem)
-  if (fault !== undefined)
-    return { problem: fail('member-finds-fault', { reason: fault.sentence.replace(/[.?]$/, ''), remedy: fault.advice }), isFinding: true }
-  return examined?.deliveries?.from.result === 'answered' ? { reachedBy: member } : notMet(own, `${member} has not tried its ports`)
 }
 
 function notMet({ name, gossipPort }: OwnSide, reason: string): Finding {

@@ -93,8 +93,7 @@ test('only the word of seeds counts, and only if none of them reaches the machin
   assert.deepEqual(await new Kiosk(BEHIND_NAT, { ...REACHED, isSeed: false }).after(HOUR_MS), ['behind-nat', true])
 })
 
-test('with an older seed, after --no-outbound, and while up decides, the NAT is only reported', async () => {
-  assert.deepEqual(await new Kiosk({ ...BEHIND_NAT, knowsOutbound: undefined }).after(HOUR_MS), ['behind-nat', false])
+test('after --no-outbound, and while up decides, the NAT is only reported', async () => {
   assert.deepEqual(await Object.assign(new Kiosk(BEHIND_NAT), { mark: { isWanted: true } }).after(HOUR_MS), ['behind-nat', false])
   const held = new Kiosk(BEHIND_NAT)
   held.mark = { heldUntil: held.clock.now() + 60_000 }

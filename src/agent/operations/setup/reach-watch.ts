@@ -140,7 +140,7 @@ export class ReachWatch {
 
   async #isMovedBehindNat(own: OwnSide, answers: readonly ReachAnswer[]): Promise<boolean> {
     const { readMark, isCertified, clock } = this.#parts
-    if (!answers.every((answer) => isTranslated(own, answer)) || !answers.some(({ knowsOutbound }) => knowsOutbound)) return false
+    if (!answers.every((answer) => isTranslated(own, answer))) return false
     const { isWanted = false, heldUntil = 0, reachedAt } = await readMark()
     return !isWanted && clock.now() >= heldUntil && reachedAt !== own.address && !(await isCertified(own.address))
   }

@@ -69,14 +69,14 @@ test('of 5,000 members fewer than 100 are asked: the slowest, its suppliers and 
 })
 
 test('members without measurements are gaps, each with its reason', async () => {
-  const answers = { a: 'outdated', b: 'silent', c: { transfers: [] } } as const
+  const answers = { a: 'silent', b: 'silent', c: { transfers: [] } } as const
   const { gaps } = await gather(
     sourcesOf([sampleDelivery()], (name) => Promise.resolve(answers[name as 'a'])),
     {},
   )
   assert.deepEqual(
     gaps.map(({ member, reason }) => `${member} ${reason}`),
-    ['a outdated', 'b silent', 'c no-record'],
+    ['a silent', 'b silent', 'c no-record'],
   )
 })
 

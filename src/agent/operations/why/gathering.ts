@@ -5,7 +5,6 @@
  * origin of the swarm, and the peers that fed them. So a question costs as much with 5,000 members as with 100.
  */
 import { agentSources, type BoardSources } from '../board/board-sources.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
@@ -39,9 +38,7 @@ export function sourcesOf(parts: WhyParts, signer?: Asker['signer']): WhySources
     async ask(name, question) {
       if (!calls.isLive(name)) return 'silent'
       try {
-        return await calls
-          .call({ name }, WHY_FACTS, { ...question, ...shown }, CALL_OPTIONS)
-          .catch(ifTooOld(WHY_FACTS, () => 'outdated' as const))
+        return await calls.call({ name }, WHY_FACTS, { ...question, ...shown }, CALL_OPTIONS)
       } catch {
         // The report names the member, and the doctor finds out why it does not answer.
         return 'silent'

@@ -77,9 +77,7 @@ export const whyReport = answer(
     figures: z.record(text, z.number()).describe('the numbers of the evidence; their names depend on the cause'),
     advice: text,
     bound: optional(bound.describe('the limit of the network that bound the delivery; missing unless a link was shown to be full')),
-    gaps: z
-      .array(z.object({ member: text, reason: z.enum(['outdated', 'silent', 'no-record']) }))
-      .describe('members that gave no measurements'),
+    gaps: z.array(z.object({ member: text, reason: z.enum(['silent', 'no-record']) })).describe('members that gave no measurements'),
     /** Sentences on failures, on the choice between swarm and multicast, and on the limits of the evidence. */
     notes: z.array(text),
   },
@@ -94,7 +92,7 @@ export type Facts = Pick<Verdict, 'evidence' | 'figures'>
 export type Subject = WhyReport['subject']
 
 /**
- * A member that gave no measurements. `outdated` means that its agent is too old to take any, `silent` that it did not answer, and
+ * A member that gave no measurements. `silent` means that it did not answer, and
  * `no-record` that it has none for this subject.
  */
 export type Gap = WhyReport['gaps'][number]

@@ -1,6 +1,5 @@
 /** Passes a signed order on to the seeds, one after the other, until one of them answers. */
 import { isPolycastError } from '../../base/errors.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../cluster/calls/node-call.ts'
 
@@ -12,7 +11,7 @@ export interface SeedsToAsk {
   readonly withoutSeeds: unknown
 }
 
-/** A seed is passed over if it is unreachable, too old or no longer a seed. If all are, the last one's error is thrown. */
+/** A seed is passed over if it is unreachable or no longer a seed. If all are, the last one's error is thrown. */
 export async function askSeeds<Params, Result>(
   calls: Pick<Calls, 'call'>,
   call: NodeCall<Params, Result>,
@@ -22,10 +21,7 @@ export async function askSeeds<Params, Result>(
   let last = withoutSeeds
   for (const { name } of seeds) {
     try {
-      const answer = await calls
-        .call({ name }, call, order, { timeoutMs, needsSeedRole: true })
-        .catch(ifTooOld(call, (error) => void (last = error)))
-      if (answer !== undefined) return answer
+      return await calls.call({ name }, call, order, { timeoutMs, needsSeedRole: true })
     } catch (error) {
       if (!isPolycastError(error, 'member-unreachable') && !isPolycastError(error, 'not-a-seed')) throw error
       last = error

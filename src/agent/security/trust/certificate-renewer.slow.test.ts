@@ -45,7 +45,7 @@ class Members {
         status: 'alive',
         tags: {},
         incarnation: 1,
-        protocol: 0,
+        protocol: 8,
         isSeed: index === 0,
       },
     }))

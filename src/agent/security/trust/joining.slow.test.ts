@@ -125,7 +125,7 @@ async function materialOf(directory: string, name: string): Promise<TrustMateria
 }
 
 const aloneAs = (name: string): Pick<Gossip, 'self' | 'members' | 'gossipMembers'> & Record<'forget' | 'retag', () => Promise<void>> => ({
-  self: { name, address: '127.0.0.9', gossipPort: 1, swarmPort: 2, status: 'alive', tags: {}, incarnation: 1, protocol: 0, isSeed: true },
+  self: { name, address: '127.0.0.9', gossipPort: 1, swarmPort: 2, status: 'alive', tags: {}, incarnation: 1, protocol: 8, isSeed: true },
   members: () => [],
   gossipMembers: () => [],
   forget: () => Promise.resolve(),

@@ -3,7 +3,6 @@ import type { CodedLog } from '../../base/coded-log.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { within } from '../../base/waiting.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
@@ -81,18 +80,6 @@ export class LiveFleet implements Fleet {
     if (this.#untold.size === 0) this.#telling = this.#telling.then(() => this.#tell())
     this.#untold.set(name, at)
     await within(clock, PATIENCE_MS, this.#telling)
-  }
-
-  async seedsWithoutGroups(): Promise<string[]> {
-    const { calls } = this.#parts
-    const seeds = calls.live().filter(({ isSeed }) => isSeed)
-    const asked = seeds.map(({ name }) =>
-      calls.call({ name }, TRUST_GROUPS, {}, { timeoutMs: PATIENCE_MS, needsSeedRole: true }).then(
-        () => [],
-        ifTooOld(TRUST_GROUPS, () => [name]),
-      ),
-    )
-    return (await Promise.allSettled(asked)).flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []))
   }
 
   /** Never rejects: a member that is not told learns of the replacements when it next asks a seed. */

@@ -30,8 +30,6 @@ export interface Fleet {
   isAnswering(name: string): Promise<boolean>
   /** Ends the certificates that were issued to a name up to a time, here at once and at the other members soon. */
   replace(name: string, at: number): Promise<void>
-  /** The live seeds whose version does not know groups. */
-  seedsWithoutGroups(): Promise<string[]>
 }
 
 /** A machine that asks for a name. */

@@ -8,7 +8,7 @@ import { testSeeds } from './testing/test-seeds.ts'
 async function open(t: TestContext, names: string[]): Promise<{ bed: RecordBed; at: Record<string, SeedChanges>; seeds: () => string[] }> {
   const bed = await RecordBed.open(t, names)
   const at: Record<string, SeedChanges> = {}
-  for (const [name, node] of bed.running) if (name !== 'old') at[name] = await testSeeds(bed.cluster, node)()
+  for (const [name, node] of bed.running) at[name] = await testSeeds(bed.cluster, node)()
   return { bed, at, seeds: () => [...bed.cluster.members.values()].flatMap(({ name, isSeed }) => (isSeed ? name : [])) }
 }
 
@@ -39,9 +39,11 @@ test('a seed stays one if no other answers, or if its records cannot be handed o
 })
 
 test('unknown, dead and outdated members are refused', async (t) => {
-  const { bed, at } = await open(t, ['s1', 's2', 'old'])
+  const { bed, at } = await open(t, ['s1', 's2'])
+  bed.cluster.protocols.set('old', 7)
+  bed.cluster.announce(await bed.cluster.start('old'))
   await assert.rejects(at['s1']!.add('nobody'), { code: 'member-not-found' })
-  await assert.rejects(at['s1']!.add('old'), { message: /earlier version/ })
+  await assert.rejects(at['s1']!.add('old'), { code: 'member-outdated' })
   bed.crash('s2')
   bed.cluster.setStatus('s2', 'dead')
   await assert.rejects(at['s1']!.remove('s2'), { message: /it is dead/ })

@@ -8,11 +8,9 @@ import { X509Certificate } from 'node:crypto'
 import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { pause } from '../../base/waiting.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../cluster/calls/node-call.ts'
-import { isLimited, type Member } from '../../cluster/membership/member.ts'
-import { hasFeature } from '../../cluster/membership/protocol.ts'
+import { type Member } from '../../cluster/membership/member.ts'
 import type { Credential } from '../access/access-token.ts'
 import type { Enrolment } from '../../base/certificates/issuer.ts'
 import { readKeyHolders } from '../../base/certificates/key-holders.ts'
@@ -70,8 +68,6 @@ export class SeedChanges {
     const { calls } = this.#parts
     const member = this.#member(name, 'Start its agent, and run the command again.')
     const before = await this.#status(name)
-    if (!hasFeature(member.protocol, 'limited-members') && calls.live().some(isLimited))
-      throw fail('seeds-outdated', { names: name, variant: 'limited' })
     if (!before.isSeed) {
       const enrolment = await this.#enrolmentOf(member, before)
       await (name === calls.selfName ? this.own.accept(enrolment) : this.#order(name, SEED_APPOINT, { enrolment }))
@@ -118,10 +114,7 @@ export class SeedChanges {
     const { calls, renewer } = this.#parts
     if (name === calls.selfName) return this.own.status()
     const options = { timeoutMs: STATUS_TIMEOUT_MS, needsSeedRole: mustBeSeed && renewer !== undefined }
-    const refuse = (error: unknown): never => {
-      throw fail('seed-change-refused', { name, reason: 'its agent is of an earlier version', hint: 'Upgrade it first.' }, error)
-    }
-    return calls.call({ name }, SEED_STATUS, {}, options).catch(ifTooOld(SEED_STATUS, refuse))
+    return calls.call({ name }, SEED_STATUS, {}, options)
   }
 
   /**
@@ -151,14 +144,11 @@ export class SeedChanges {
   /** Has every seed copy its share of the records to the new one. */
   async #copyRecords(to: string): Promise<boolean> {
     const { calls, records } = this.#parts
-    // A replica of an earlier version copies its share by itself.
     const copies = records.replicas
       .all()
       .filter(({ name }) => name !== to)
       .map(({ name }) =>
-        name === calls.selfName
-          ? this.own.copyTo(to)
-          : calls.call({ name }, SEED_COPY, { to }, { timeoutMs: CHANGE_TIMEOUT_MS }).catch(ifTooOld(SEED_COPY, () => true)),
+        name === calls.selfName ? this.own.copyTo(to) : calls.call({ name }, SEED_COPY, { to }, { timeoutMs: CHANGE_TIMEOUT_MS }),
       )
     return (await Promise.all(copies)).every(Boolean)
   }

@@ -6,7 +6,6 @@
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { fail } from '../../base/errors.ts'
-import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { tagsProblem, withSeedMark } from '../../cluster/membership/member.ts'
 import type { Records } from '../../cluster/records/records.ts'
@@ -129,12 +128,10 @@ export class SeedRole {
   async #hasSuccessor(): Promise<boolean> {
     const { calls, renewer } = this.#parts
     const options = { timeoutMs: STATUS_TIMEOUT_MS, needsSeedRole: renewer !== undefined }
-    // A seed of an earlier version has shown its role in the handshake, and cannot resign.
-    const tooOld = ifTooOld(SEED_STATUS, () => true)
     const answers = calls
       .live()
       .filter(({ isSeed }) => isSeed)
-      .map(({ name }) => calls.call({ name }, SEED_STATUS, {}, options).then(({ isSeed }) => isSeed, tooOld))
+      .map(({ name }) => calls.call({ name }, SEED_STATUS, {}, options).then(({ isSeed }) => isSeed))
     return (await Promise.allSettled(answers)).some((answer) => answer.status === 'fulfilled' && answer.value)
   }
 

@@ -51,7 +51,6 @@ const SILENT_MS = 2_000
 
 export class Tokens {
   readonly names: MachineNames
-  readonly #fleet: Fleet
   readonly #records: Records
   readonly #issuer: Issuer
   readonly #now: () => number
@@ -59,7 +58,6 @@ export class Tokens {
 
   constructor(records: Records, issuer: Issuer, fleet: Fleet, now: () => number = Date.now) {
     this.names = new MachineNames(records, issuer, fleet, (name) => this.#accessTokensOf(name))
-    this.#fleet = fleet
     this.#records = records
     this.#issuer = issuer
     this.#now = now
@@ -143,11 +141,6 @@ export class Tokens {
     const id = lastClaimIn(records)?.token
     const ofToken = async (): Promise<Rights> => rightsOfToken((await this.#everMade()).find(({ token }) => token.id === id)?.token ?? {})
     return { ...(recordedRights(records) ?? (id === undefined ? {} : await ofToken())), ...givenIn(records) }
-  }
-
-  /** The live seeds that would admit a group's machines wrongly, because their version is too old. */
-  seedsWithoutGroups(): Promise<string[]> {
-    return this.#fleet.seedsWithoutGroups()
   }
 
   async #withUses(): Promise<UsedToken[]> {

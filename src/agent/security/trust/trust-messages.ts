@@ -55,5 +55,5 @@ export const TRUST_TRY_REACH: NodeCall<ReachQuestion, ReachTrial> = nodeCall(
   }),
 )
 
-/** Asks a seed whether it knows the tokens of groups. A seed of an earlier version does not know the call. */
+/** A seed of 0.6.0 asks the others whether they know the tokens of groups, and makes none unless all answer. */
 export const TRUST_GROUPS = nodeCall('trust.groups', z.object({}), z.boolean())

@@ -8,7 +8,6 @@ import { fail } from '../../base/errors.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import { changedTags, isLimited, isSeedBy, tagsProblem } from '../../cluster/membership/member.ts'
 import type { Member, TagsChange } from '../../cluster/membership/member.ts'
-import { hasFeature } from '../../cluster/membership/protocol.ts'
 import { makeAuthority, makeKey, vouch } from '../../base/certificates/certificates.ts'
 import { adoptState } from '../../base/certificates/cluster-state.ts'
 import type { ClusterState } from '../../base/certificates/cluster-state.ts'
@@ -64,7 +63,7 @@ export class TrustOffice {
     if (resetsRights && (name === undefined || (role !== 'node' && role !== 'seed')))
       throw fail('bad-request', { reason: '--reset-rights is for the token of one machine: add --name' })
     const limited = this.#limitedBy(order)
-    const group = await this.#groupOf(order)
+    const group = this.#groupOf(order)
     if (role === 'node' || role === 'seed') {
       const terms = { role, name, uses, lifetimeMs, ...group, ...limited, ...(resetsRights && { resetsRights }) }
       const made = await invite(this.#renewer.issuer, terms, keep)
@@ -83,22 +82,18 @@ export class TrustOffice {
     )
   }
 
-  /** Checks the limits of any token, and returns those for limited members. Errors: bad-request, selector-invalid, seeds-outdated. */
+  /** Checks the limits of any token, and returns those for limited members. Errors: bad-request, selector-invalid. */
   #limitedBy(order: TokenOrder): Pick<MadeToken, 'memberLimits'> {
     const { role = 'node', isLimited: isAsked = false, services } = order
     if (isAsked ? role !== 'node' : services !== undefined)
       throw fail('bad-request', { reason: isAsked ? 'a token for limited members has the role node' : '--allow needs --limited' })
     checkLimitsOf(isAsked ? 'limited' : role, order)
     if (!isAsked) return {}
-    // A seed that is down counts too, because it may come back.
-    const expected = this.#otherSeeds().filter(({ status, isStopped }) => status !== 'left' || isStopped)
-    const names = expected.flatMap(({ name, protocol }) => (hasFeature(protocol, 'limited-members') ? [] : name))
-    if (names.length > 0) throw fail('seeds-outdated', { names: names.join(', '), variant: 'limited' })
     return { memberLimits: { ...limitsIn(order), ...(services && { services: [...new Set(services)] }) } }
   }
 
-  /** The tags and the group of a join token. Errors: bad-request, seeds-outdated. */
-  async #groupOf({ role = 'node', name, group, tags = {} }: TokenOrder): Promise<Pick<MadeToken, 'group' | 'tags'>> {
+  /** The tags and the group of a join token. Errors: bad-request. */
+  #groupOf({ role = 'node', name, group, tags = {} }: TokenOrder): Pick<MadeToken, 'group' | 'tags'> {
     const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`)
     if (group === undefined && pairs.length === 0) return {}
     const refuse = (reason: string): Error => fail('bad-request', { reason })
@@ -107,8 +102,6 @@ export class TrustOffice {
       throw refuse('the token of a group has the role node or seed, and no name; one for seeds sets no tags')
     checkGivenTags(tags)
     if (group === undefined) return { tags }
-    const outdated = await this.#tokens.seedsWithoutGroups()
-    if (outdated.length > 0) throw fail('seeds-outdated', { names: outdated.join(', ') })
     return { group: group || pairs.toSorted().join() || DEFAULT_GROUP, ...(pairs.length === 0 ? {} : { tags }) }
   }
 

@@ -5,7 +5,7 @@ import type { UploadInfo, UploadRequest } from '../../../agent/deliveries/orders
 import type { UploadSource } from '../../../agent/transfer/data-plane/uploads/upload-source.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
-import { Failure, failure, ignoring } from '../../client/failure.ts'
+import { Failure, failure } from '../../client/failure.ts'
 import { compressedText, formatBytes, formatDuration, printable } from '../../terminal/formatting.ts'
 import { bar, percent } from '../../terminal/live-lines.ts'
 import { openLocal } from './local-source.ts'
@@ -36,7 +36,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1
 
 /**
  * Uploads the source, and returns the order to give next, with the time that is left of its timeout.
- * Errors: those of reading the path and of the routes of uploads, upload-unsupported, upload-timeout.
+ * Errors: those of reading the path and of the routes of uploads, upload-timeout.
  */
 export async function upload(context: Context, order: SendOrder): Promise<{ order: SendOrder; result: UploadedEvent }> {
   const { source, rules } = await openLocal(context, order)
@@ -106,10 +106,8 @@ class Uploader {
     }
   }
 
-  async #begin(): Promise<UploadInfo> {
-    const begun = await this.#requests.ask('POST /v1/uploads', { body: this.#announcement }).catch(ignoring('route-not-found'))
-    if (begun === undefined) throw await failure('upload-unsupported', { url: this.#context.api.url })
-    return begun
+  #begin(): Promise<UploadInfo> {
+    return this.#requests.ask('POST /v1/uploads', { body: this.#announcement })
   }
 
   /** Returns the content id. */

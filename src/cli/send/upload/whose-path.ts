@@ -3,7 +3,7 @@ import { resolve } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { toHex } from '../../../core/lib/bytes.ts'
 import type { Context } from '../../client/context.ts'
-import { failure, ignoring } from '../../client/failure.ts'
+import { failure } from '../../client/failure.ts'
 import { isOwnHost } from '../../client/token.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { refuseHiddenWriters } from './hidden-writers.ts'
@@ -14,7 +14,7 @@ const ROUTE = 'POST /v1/path-facts'
 
 /**
  * Whether the path is uploaded. It is, unless the caller may read the agent's paths and the agent has that path or the caller does not.
- * A line says so when the agent's file is sent. Errors: path-ambiguous, upload-unsupported, and those of reading the path.
+ * A line says so when the agent's file is sent. Errors: path-ambiguous, and those of reading the path.
  */
 export async function isUploaded(context: Context, order: SendOrder, isAgentPath: boolean): Promise<boolean> {
   // The directory of several sources may be /tmp, which every machine has. So the first source stands for them.
@@ -27,18 +27,7 @@ export async function isUploaded(context: Context, order: SendOrder, isAgentPath
   }
   if (isAgentPath && isNear) return false
   const { findPath } = await import('../../../agent/deliveries/orders/uploading/found-path.ts')
-  const [facts, own] = await Promise.all([
-    // An older agent lacks the route.
-    new UploadRequests(context).ask(ROUTE, { body: { path } }).catch(ignoring('route-not-found')),
-    findPath(path),
-  ])
-  if (facts === undefined) {
-    if (isNear) return false
-    // The agent would send its own file of that path, and cannot tell whether that is the same.
-    if (own !== undefined && !isAgentPath) throw await failure('upload-unsupported', { url })
-    return tell(url)
-  }
-  const { node, mayRead, found } = facts
+  const [{ node, mayRead, found }, own] = await Promise.all([new UploadRequests(context).ask(ROUTE, { body: { path } }), findPath(path)])
   // The agent refuses the order of a caller that may not read its paths.
   if (isAgentPath) return mayRead && tell(node)
   if (!mayRead) return true

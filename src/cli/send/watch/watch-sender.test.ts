@@ -25,18 +25,16 @@ test('Ctrl-C while the agent opens the source is no error, unless the order coul
   await assert.rejects(interruptedWith(lost), lost)
 })
 
-test('an order says when its source was checked, unless the agent is too old for that', async () => {
+test('an order says when its source was checked', async () => {
   const given: (number | undefined)[] = []
-  for (const version of ['0.3.0', '0.2.0']) {
-    const interrupt = new AbortController()
-    const api = { json: () => Promise.resolve({ name: 's', tags: {}, version }) }
-    const context = { api, interrupted: interrupt.signal } as unknown as Context
-    const source = { checkedAt: 7, take: () => [], wasRead: () => undefined, next: () => Promise.reject(new Error('aborted')) }
-    await new Sender(context, { source: '/site', selector: 'all' }, source as unknown as SourceWatch, async (_context, _id, order) => {
-      given.push(order.checkedAt)
-      interrupt.abort()
-      return 0
-    }).run('1')
-  }
-  assert.deepEqual(given, [7, undefined])
+  const interrupt = new AbortController()
+  const api = { json: () => Promise.resolve({ name: 's', tags: {} }) }
+  const context = { api, interrupted: interrupt.signal } as unknown as Context
+  const source = { checkedAt: 7, take: () => [], wasRead: () => undefined, next: () => Promise.reject(new Error('aborted')) }
+  await new Sender(context, { source: '/site', selector: 'all' }, source as unknown as SourceWatch, async (_context, _id, order) => {
+    given.push(order.checkedAt)
+    interrupt.abort()
+    return 0
+  }).run('1')
+  assert.deepEqual(given, [7])
 })

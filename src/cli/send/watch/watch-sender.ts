@@ -163,9 +163,9 @@ export class Sender {
     // The watch itself serves each member when that is back, so no delivery has to wait for one.
     const order: SendOrder = { ...spared, here, requireAll: false }
     if (this.#hasGroupShrunk) order.allow = [...(order.allow ?? []), 'selector-unmatched']
-    // A writer may begin before the agent lists the source. Agents before 0.3 refuse the field.
+    // A writer may begin before the agent lists the source.
     const { checkedAt } = this.#source
-    return checkedAt === undefined || /^0\.[12]\./.test(agent.version) ? order : { ...order, checkedAt }
+    return checkedAt === undefined ? order : { ...order, checkedAt }
   }
 
   /** Never rejects. */

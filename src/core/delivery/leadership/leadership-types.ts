@@ -30,8 +30,6 @@ export interface LeadershipView<Order = ReplicatedOrder> {
   status(name: string): 'live' | 'left' | 'dead' | 'unknown'
   /** Whether receivers follow a member that speaks for another origin. In a secured cluster only a seed may. */
   mayStandBy(name: string): boolean
-  /** Whether a member runs version 0.1, which reports only to the origin. */
-  isOldAgent(name: string): boolean
   /** The order's coordinator on this node. It is `held-up` while its next step waits for voters that do not answer. */
   coordinator(id: string): 'running' | 'held-up' | undefined
 }
@@ -57,10 +55,7 @@ export interface Failure {
 }
 
 /** Why an order has no coordinator: a claim has failed, or the failover needs an operator. */
-export type Obstacle =
-  | { readonly type: 'failed'; readonly failure: Failure }
-  | { readonly type: 'idle'; readonly coordinator: string }
-  | { readonly type: 'old-agent'; readonly coordinator: string; readonly member: string }
+export type Obstacle = { readonly type: 'failed'; readonly failure: Failure } | { readonly type: 'idle'; readonly coordinator: string }
 
 /** The value of a rolling delivery's key in etcd. */
 export interface EtcdEntry {

@@ -41,7 +41,6 @@ class Script {
         replicaNodes: () => VOTERS.map((name) => ({ name, isSeed: true })),
         status: (name) => (name === 'a' ? 'dead' : 'live'),
         mayStandBy: (name) => name !== 'b' || this.isSeed,
-        isOldAgent: () => false,
         coordinator: () => (this.isRunning ? 'running' : undefined),
       },
       new Random(1),

@@ -187,11 +187,8 @@ function failOver(context: Context, head: OrderHead, watch: Watch): Next {
   return DONE
 }
 
-function needOfOperator({ view, self, now }: Context, { id, standing }: OrderHead, coordinator: string): Obstacle | undefined {
-  if (standing === undefined && now - view.writtenAt(id) > MAX_IDLE_MS) return { type: 'idle', coordinator }
-  const isOld = (name: string): boolean => name !== self && view.status(name) === 'live' && view.isOldAgent(name)
-  const old = Object.entries(view.replica(id)?.members ?? {}).find(([name, receipt]) => receipt === null && isOld(name))
-  return old && { type: 'old-agent', coordinator, member: old[0] }
+function needOfOperator({ view, now }: Context, { id, standing }: OrderHead, coordinator: string): Obstacle | undefined {
+  return standing === undefined && now - view.writtenAt(id) > MAX_IDLE_MS ? { type: 'idle', coordinator } : undefined
 }
 
 function retry(context: Context, id: string, failure: Failure): Result {

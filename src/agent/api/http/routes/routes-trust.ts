@@ -16,7 +16,7 @@ export const TRUST_ROUTES = [
     description: 'Only at a seed, like all routes of trust. The token itself is shown only once, and is not stored.',
     body: tokenOrder,
     responses: { 200: json('The token.', newToken) },
-    errors: ['not-secured', 'not-a-seed', 'selector-invalid', 'name-reserved', 'seeds-outdated'],
+    errors: ['not-secured', 'not-a-seed', 'selector-invalid', 'name-reserved'],
     handle: async ({ parts, body }) => ok(await (await parts.trust()).createToken(body)),
   }),
   route({

@@ -29,7 +29,7 @@ export type AgentInfo = Inferred<typeof agentInfo>
 export const agentInfo = answer('Agent', 'The node that answers.', {
   name: text,
   version: text,
-  protocol: optional(z.int().describe('its protocol number, as members have it; absent before version 0.6.0')),
+  protocol: z.int().describe('its protocol number, as members have it'),
   nodeVersion: text,
   pid: z.int(),
   startedAt: time,

@@ -1,6 +1,7 @@
 /** A served API for the tests of this folder: the real server and delivery services on the fake cluster, and plain requests to it. */
 import { Agent, request as httpRequest } from 'node:http'
 import type { IncomingHttpHeaders } from 'node:http'
+import { PROTOCOL } from '../../../cluster/membership/protocol.ts'
 import { Bed } from '../../../deliveries/orders/testing/test-bed.ts'
 import { testUploads } from '../../../deliveries/orders/testing/test-uploads.ts'
 import type { Uploads } from '../../../deliveries/orders/uploading/uploads.ts'
@@ -132,6 +133,7 @@ export class TestApi {
           name,
           version: '0',
           nodeVersion: process.version,
+          protocol: PROTOCOL,
           pid: process.pid,
           startedAt: 0,
           isSeed: self.isSeed,

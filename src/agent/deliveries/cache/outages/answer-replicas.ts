@@ -171,7 +171,7 @@ export class AnswerReplicas {
   }
 
   #ableAmong(members: readonly Member[]): Member[] {
-    return members.filter((member) => canServeAll(member) && this.#parts.calls.supports(member.name, 'last-answers'))
+    return members.filter((member) => canServeAll(member) && this.#parts.calls.isAgent(member.name))
   }
 
   #isClusterLarge(): boolean {

@@ -86,7 +86,6 @@ export class SeedClient {
   /** Calls a seed. Requests for the files of one index all go to the same seed, so that the index has to be read only once. */
   #call<P extends RelayedRequest, R>(call: NodeCall<P, R>, params: P, signal: AbortSignal): Promise<{ seed: string; result: R }> {
     const ask = async (seed: string): Promise<{ seed: string; result: R }> => {
-      if (!this.#calls.supports(seed, 'cache-via-seeds')) throw fail('bad-request', { reason: 'its agent is too old' })
       return { seed, result: await this.#calls.call({ name: seed }, call, params, { timeoutMs: TIMEOUT_MS, signal }) }
     }
     return askSeeds(this.#calls, params.index ?? params.url, ask, (reason) => failure(new URL(params.url), reason))

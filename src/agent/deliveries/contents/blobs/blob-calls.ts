@@ -36,12 +36,9 @@ const BEGIN_MS = 4_000
 const DIFFERENCE_MS = 60_000
 /** After this time without progress, a provider is asked whether it still gives the blob, ms. */
 const STILL_MS = 1_000
-/** For this time after its start, a node may not have heard the versions of other members yet, ms. */
-const LEARNING_MS = 30_000
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'log'> {
   readonly locks: BlobLocks | undefined
-  readonly startedAt: number
 }
 
 /** Calls about blobs. */
@@ -51,7 +48,7 @@ export class BlobCalls {
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.coordinators = new Coordinators(parts.calls, () => this.members().filter(canServeAll), MAX_SILENT)
+    this.coordinators = new Coordinators(() => this.members().filter(canServeAll), MAX_SILENT)
   }
 
   /**
@@ -62,7 +59,6 @@ export class BlobCalls {
     const { calls, log } = this.#parts
     const answer = await this.coordinators.ask(
       params.digest,
-      BLOB_ASK,
       (coordinator) => calls.call(coordinator, BLOB_ASK, params, { timeoutMs: ASK_WAIT_MS + ANSWER_MS, signal }),
       ({ name }, error) => {
         if (signal.aborted) throw error
@@ -75,18 +71,12 @@ export class BlobCalls {
 
   /** Tells the first coordinators that this node is about to read a blob. Returns another location of the blob, if one knows it. */
   async begin(params: BeginParams, signal: AbortSignal): Promise<BlobLocation | undefined> {
-    const coordinators = this.coordinators.of(params.digest).values()
-    const tellNext = async (): Promise<BlobLocation | undefined> => {
-      for (const { name } of coordinators) {
-        try {
-          return (await this.#parts.calls.call({ name }, BLOB_BEGIN, params, { timeoutMs: BEGIN_MS, signal })).instead
-        } catch (error) {
-          if (!this.coordinators.noteIfOutdated(name, BLOB_BEGIN, error)) break
-        }
-      }
-      return undefined
-    }
-    const answers = await Promise.all(Array.from({ length: TOLD_COORDINATORS }, tellNext))
+    const tell = ({ name }: Member): Promise<BlobLocation | undefined> =>
+      this.#parts.calls.call({ name }, BLOB_BEGIN, params, { timeoutMs: BEGIN_MS, signal }).then(
+        ({ instead }) => instead,
+        () => undefined, // At worst, the blob is read twice.
+      )
+    const answers = await Promise.all(this.coordinators.of(params.digest).slice(0, TOLD_COORDINATORS).map(tell))
     // Prefer a node that has the whole blob to one that still reads it.
     return answers.find((instead) => instead?.at === 'whole') ?? answers.find((instead) => instead !== undefined)
   }
@@ -102,7 +92,7 @@ export class BlobCalls {
     }
   }
 
-  /** Asks a reader for its status of a blob. Undefined if the reader is lost or does not know the call. Never rejects. */
+  /** Asks a reader for its status of a blob. Undefined if the reader is lost. Never rejects. */
   status(name: string, params: StatusParams, signal: AbortSignal): Promise<BlobStatus | undefined> {
     return callReader(this.#parts, name, signal, () => this.#status(name, params, signal, params.waitMs + ANSWER_MS)).catch(() => undefined)
   }
@@ -112,7 +102,6 @@ export class BlobCalls {
     const state = contentId === undefined ? 'reading' : 'whole'
     const ask: Provider['ask'] = async (signal) => {
       const status = await this.status(name, { digest, known: state, waitMs: STATUS_WAIT_MS }, signal)
-      if (this.coordinators.isOutdated(name)) return undefined
       // A provider with the whole content may not know it by this digest, so any answer counts.
       if (status !== undefined && state === 'whole') return state
       return status?.state === 'reading' || status?.state === 'whole' ? status.state : 'lost'
@@ -125,18 +114,13 @@ export class BlobCalls {
     return this.#status(name, { digest, known: 'none', waitMs: 0 }, signal, timeoutMs).catch(() => undefined)
   }
 
-  /** Live members that may know the calls, this node among them. */
+  /** The live agents, this node among them. */
   members(): Member[] {
-    const { calls, clock } = this.#parts
-    const isLearning = clock.now() - this.#parts.startedAt < LEARNING_MS
-    const mayKnow = (name: string): boolean => (isLearning ? !this.coordinators.isOutdated(name) : calls.agentVersion(name) !== undefined)
-    return [calls.self, ...calls.live().filter(({ name, swarmPort }) => swarmPort > 0 && mayKnow(name))]
+    const { calls } = this.#parts
+    return [calls.self, ...calls.live().filter(({ name }) => calls.isAgent(name))]
   }
 
   #status(name: string, params: StatusParams, signal: AbortSignal, timeoutMs: number): Promise<BlobStatus> {
-    return this.#parts.calls.call({ name }, BLOB_STANDING, params, { timeoutMs, signal }).catch((error: unknown) => {
-      this.coordinators.noteIfOutdated(name, BLOB_STANDING, error)
-      throw error
-    })
+    return this.#parts.calls.call({ name }, BLOB_STANDING, params, { timeoutMs, signal })
   }
 }

@@ -6,16 +6,14 @@ import type { Blobs, BlobsParts } from './blobs.ts'
 /** The names of the calls in blob-messages.ts. */
 export const BLOB_CALL_NAMES: readonly string[] = ['blob.ask', 'blob.begin', 'blob.standing', 'blob.difference']
 
-type Parts = Omit<BlobsParts, 'layers' | 'startedAt'> & { readonly threads: () => Promise<DifferenceThreads> }
+type Parts = Omit<BlobsParts, 'layers'> & { readonly threads: () => Promise<DifferenceThreads> }
 
 export class BlobService implements BlobSupply {
   readonly #parts: Parts
-  readonly #startedAt: number
   #loading: Promise<Blobs> | undefined
 
   constructor(parts: Parts) {
     this.#parts = parts
-    this.#startedAt = parts.clock.now()
     parts.calls.handleOnceLoaded(BLOB_CALL_NAMES, () => this.#blobs())
   }
 
@@ -50,7 +48,7 @@ export class BlobService implements BlobSupply {
 
   #blobs(): Promise<Blobs> {
     return (this.#loading ??= Promise.all([import('./blobs.ts'), this.#parts.threads()]).then(
-      ([{ Blobs }, layers]) => new Blobs({ ...this.#parts, layers, startedAt: this.#startedAt }),
+      ([{ Blobs }, layers]) => new Blobs({ ...this.#parts, layers }),
     ))
   }
 }

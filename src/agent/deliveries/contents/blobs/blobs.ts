@@ -38,8 +38,6 @@ export interface BlobsParts extends Pick<
   Node,
   'dataPlane' | 'calls' | 'clock' | 'log' | 'joined' | 'isSecured' | 'closing' | 'defaultPriority'
 > {
-  /** The time of the node's start, by its clock. */
-  readonly startedAt: number
   readonly known: KnownContents
   readonly register: BlobRegister
   readonly publisher: ContentPublisher
@@ -87,7 +85,7 @@ export class Blobs implements BlobSupply {
     calls.handle(BLOB_DIFFERENCE, async (sent, from) => {
       const params = joinOlder(sent)
       const permitted = (await locks?.permitted(params, from.name)) ?? params
-      return differences.serve(permitted, calls.supports(from.name, 'tar-differences'))
+      return differences.serve(permitted)
     })
     calls.handle(BLOB_STANDING, (params) => this.#serveStatus(params))
     new BlobCoordinator({ ...parts, holders: new BlobHolders(parts) }).serve()

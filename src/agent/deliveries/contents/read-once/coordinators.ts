@@ -4,34 +4,29 @@
  */
 import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
 import { rendezvousOrder } from '../../../base/rendezvous.ts'
-import { OutdatedMembers } from '../../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'
 
 /** The read coordinators of one kind of source. */
 export class Coordinators {
-  readonly #calls: Calls
   readonly #candidates: () => readonly Member[]
   readonly #maxSilent: number
-  readonly #outdated = new OutdatedMembers()
 
   /** All releases must name the same candidates for a kind of source. After `maxSilent` of them have failed, no further one is asked. */
-  constructor(calls: Calls, candidates: () => readonly Member[], maxSilent: number) {
-    this.#calls = calls
+  constructor(candidates: () => readonly Member[], maxSilent: number) {
     this.#candidates = candidates
     this.#maxSilent = maxSilent
   }
 
   /** The candidates in the order in which they coordinate a key. */
   of(key: string): Member[] {
-    return rendezvousOrder(this.#candidates(), key).filter(({ name }) => !this.isOutdated(name))
+    return rendezvousOrder(this.#candidates(), key)
   }
 
-  /** The first answer to the call `method` that is not undefined. `onFailure` may throw, to end the search. */
+  /** The first answer to `call` that is not undefined. `onFailure` may throw, to end the search. */
   async ask<T>(
     key: string,
-    method: { readonly name: string },
     call: (coordinator: Member) => Promise<T | undefined>,
     onFailure?: (coordinator: Member, error: unknown) => void,
   ): Promise<T | undefined> {
@@ -41,21 +36,11 @@ export class Coordinators {
         const answer = await call(coordinator)
         if (answer !== undefined) return answer
       } catch (error) {
-        if (this.noteIfOutdated(coordinator.name, method, error)) continue
         onFailure?.(coordinator, error)
         if (++silent === this.#maxSilent) break
       }
     }
     return undefined
-  }
-
-  /** Whether the error shows that a member does not know the call. It is skipped then, until it announces a version. */
-  noteIfOutdated(name: string, method: { readonly name: string }, error: unknown): boolean {
-    return this.#outdated.note(name, method, error)
-  }
-
-  isOutdated(name: string): boolean {
-    return this.#outdated.has(name) && this.#calls.agentVersion(name) === undefined
   }
 }
 
@@ -78,7 +63,7 @@ export async function askSeeds<T>(
     }
   }
   const error = failure(`only seeds may reach it, and ${reason}`)
-  // The seeds act as this node's proxy. A seed that refuses has different settings or is too old, so its refusal is reported as a fault of
+  // The seeds act as this node's proxy. A seed that refuses has different settings, so its refusal is reported as a fault of
   // the proxy and not as an outage.
   throw isOutage ? error : ofProxy(error)
 }

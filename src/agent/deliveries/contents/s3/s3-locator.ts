@@ -135,8 +135,7 @@ export class S3Locator {
     const bucket = new Bucket(bucketUrl(location.bucket, access))
     const signer = this.#signerOf(access)
     const signed = signer === undefined ? {} : signedBy(signer.query, bucket.signObject(signer, location.key))
-    const headers = signer !== undefined && this.#hasOldSeed() ? { 'x-polycast-private': '1' } : {}
-    const source: UrlSource = { kind: 'url', url: bucket.objectUrl(location.key, signed) + AS_STORED, headers, key }
+    const source: UrlSource = { kind: 'url', url: bucket.objectUrl(location.key, signed) + AS_STORED, headers: {}, key }
     return order.openAtOwner(source, nameOf(location))
   }
 
@@ -167,12 +166,6 @@ export class S3Locator {
       end()
       throw error
     }
-  }
-
-  /** A seed of version 0.1 writes a URL to its disk with the signature, unless a header comes with it. */
-  #hasOldSeed(): boolean {
-    const { calls } = this.#parts
-    return calls.live().some(({ name, isSeed }) => isSeed && calls.agentVersion(name) === undefined)
   }
 
   #signerOf({ credentials, region = DEFAULT_REGION }: S3Access): Signer | undefined {

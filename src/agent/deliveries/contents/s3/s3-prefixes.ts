@@ -32,19 +32,6 @@ export class S3Prefixes {
     this.#signHere = signHere
   }
 
-  /**
-   * Whether a prefix has rules of its own, or is refused for its objects. An owner of version 0.2 would deliver it as it is.
-   * A prefix that this node cannot list may have rules too.
-   */
-  async needsRules(url: string): Promise<boolean> {
-    const http = { ...this.#parts.settings?.http, retries: 0 }
-    try {
-      return (await this.#treeOf(parsePrefixUrl(url), undefined, http)).rules.length > 0
-    } catch {
-      return true // This node then reads the prefix itself, and reports the error.
-    }
-  }
-
   /** Errors: source-…. */
   async list(url: string, held: string | undefined, memberSources?: string): Promise<Listed> {
     const source = parsePrefixUrl(url)

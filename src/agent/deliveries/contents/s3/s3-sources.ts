@@ -29,7 +29,6 @@ export class S3Sources {
     return {
       open: (source, order) => asker.open(source, order),
       list: ({ url, memberSources }, held) => prefixes.list(url, held, memberSources),
-      needsRules: (url) => prefixes.needsRules(url),
     }
   }
 

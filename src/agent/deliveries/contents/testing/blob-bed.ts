@@ -30,8 +30,7 @@ type BedOptions = Pick<BlobsParts, 'isSecured'> & Partial<Pick<BlobsParts, 'laye
 
 interface BedNode {
   readonly node: FakeNode
-  /** Undefined for an agent of an earlier version. */
-  readonly blobs: Blobs | undefined
+  readonly blobs: Blobs
   readonly close: () => Promise<void>
 }
 
@@ -75,8 +74,7 @@ export class BlobBed {
   }
 
   /** Starts a node. One that crashed gets its old data back. */
-  async start(name: string, isOld: boolean = false): Promise<void> {
-    if (isOld) this.cluster.unversioned.add(name)
+  async start(name: string): Promise<void> {
     const node = await this.cluster.start(name)
     const log = this.#logOf(name)
     const clock: Clock = {
@@ -124,16 +122,15 @@ export class BlobBed {
       transfers,
       joined,
       defaultPriority: () => node.defaultPriority,
-      startedAt: clock.now(),
       layers: new DifferenceThreads({ directory: join(node.disk.directory, 'scratch'), keepFreeBytes: 0 }),
       ...this.#options,
       closing: closing.signal,
     }
-    const blobs = isOld ? undefined : new Blobs(parts)
+    const blobs = new Blobs(parts)
     const close = async (): Promise<void> => {
       closing.abort()
       calls.close()
-      await (blobs ?? register).close()
+      await blobs.close()
     }
     this.#nodes.set(name, { node, blobs, close })
     calls.answer()

@@ -30,8 +30,6 @@ export class FakeCluster {
   readonly calls: string[] = []
   /** The errors of failed publications, by swarm. Transfers of these swarms fail with them. */
   readonly failures: Map<string, Error> = new Map()
-  /** Members that say nothing of their version, as agents of 0.1. */
-  readonly unversioned: Set<string> = new Set()
   /** The protocol numbers of older members. They count from the member's next start. */
   readonly protocols: Map<string, number> = new Map()
   /** Members whose certificate has the role seed. */
@@ -88,7 +86,7 @@ export class FakeCluster {
       tags,
       incarnation: (before?.incarnation ?? 0) + 1,
       isSeed: tags['role'] === 'seed',
-      protocol: this.protocols.get(name) ?? (this.unversioned.has(name) ? 0 : PROTOCOL),
+      protocol: this.protocols.get(name) ?? PROTOCOL,
     }
     const node = new FakeNode(this, member, new FakeMembership(this, name), disk)
     this.members.set(name, member)
@@ -191,8 +189,8 @@ export class FakeMembership implements Membership {
     return this.#cluster.members.has(name)
   }
 
-  agentVersion(name: string): string | undefined {
-    return this.#cluster.unversioned.has(name) ? undefined : '0.2.0'
+  agentVersion(): string {
+    return '0.6.0'
   }
 
   onChange(listener: (member: Member) => void): () => void {

@@ -17,7 +17,7 @@ function leastRateIn(sent: Sent): Promise<number> {
     }))
     const incoming = Object.entries(sent).map(([peer, to]) => ({ peer, receivedBytes: (to[self]?.[0] ?? 0) * MB, sentBytes: 0 }))
     const calls = {
-      supports: () => true,
+      isAgent: () => true,
       handle: (_call: unknown, handler: never) => handlers.set(self, handler),
       call: async ({ name }: { name: string }, _call: unknown, params: object) => handlers.get(name)!(params, { name: self }),
     }

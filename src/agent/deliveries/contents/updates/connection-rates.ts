@@ -29,9 +29,7 @@ export class ConnectionRates {
   async leastOf(swarmId: string, tracker: string): Promise<number> {
     const { calls, closing } = this.#parts
     const ask = async (name: string): Promise<RatesResult> =>
-      calls.supports(name, 'connection-rates')
-        ? calls.call({ name }, CONTENT_RATES, { swarmId }, { timeoutMs: CALL_MS, signal: closing })
-        : {}
+      calls.isAgent(name) ? calls.call({ name }, CONTENT_RATES, { swarmId }, { timeoutMs: CALL_MS, signal: closing }) : {}
     try {
       const [provider] = (await this.#linksOf(swarmId)).toSorted((a, b) => b.receivedBytes - a.receivedBytes)
       const near = provider === undefined ? {} : await ask(provider.peer)

@@ -88,7 +88,6 @@ export class UpdateFetch {
     else if (!this.#order.mayRead(older.id, this.#tracker)) return
     else if (older.totalBytes < MIN_BYTES || (1000 * older.totalBytes) / (this.#bytesPerSec ?? 0) < MIN_PLAIN_MS)
       this.#reason = 'small-change'
-    else if (!calls.supports(this.#tracker, 'file-differences')) this.#reason = 'older-agent'
     else this.#older = older
   }
 
@@ -149,7 +148,7 @@ export class UpdateFetch {
   }
 
   #askToKeep(): void {
-    if (this.#hasAsked || !this.#parts.calls.supports(this.#tracker, 'file-differences')) return
+    if (this.#hasAsked || !this.#parts.calls.isAgent(this.#tracker)) return
     void this.#ask(this.#meter.isTelling ? { bytesPerSec: this.#meter.bytesPerSec } : {}, MIN_PATIENCE_MS)
   }
 

@@ -10,7 +10,6 @@ import { isOwn } from '../../../../core/delivery/lead.ts'
 import { isWithin } from '../../../../outputs/disk/directory.ts'
 import { forEachOf } from '../../../../outputs/parallel.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
-import { ifTooOld } from '../../../cluster/calls/compat/unknown-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
@@ -259,10 +258,7 @@ export class Destinations {
     try {
       const inUse = await (member.name === calls.selfName
         ? inUseHere(question)
-        : calls
-            .call(member, RELEASE_IN_USE, question, { timeoutMs: CALL_TIMEOUT_MS, signal })
-            .catch(ifTooOld(RELEASE_IN_USE, () => undefined)))
-      if (inUse === undefined) return { ...about, state: 'unknown', reason: 'its agent is too old to tell' }
+        : calls.call(member, RELEASE_IN_USE, question, { timeoutMs: CALL_TIMEOUT_MS, signal }))
       const isDesired = inUse.contentId !== undefined && inUse.contentId === desiredContentId
       return { ...about, ...inUse, state: isDesired ? 'desired' : inUse.path === undefined ? 'none' : 'other' }
     } catch (error) {
@@ -280,7 +276,7 @@ function withLastReport(
 ): MemberRelease {
   const about = { name, ...(desiredContentId && { desiredContentId }), ...(status !== 'alive' && { isOff: true, lastHeardAt }) }
   const contentId = Object.hasOwn(releases, dest) ? releases[dest] : undefined
-  const isSilent = contentId === undefined && (status !== 'alive' || !calls.supports(name, 'inventory'))
+  const isSilent = contentId === undefined && (status !== 'alive' || !calls.isAgent(name))
   const reported: Omit<MemberRelease, 'name'> = contentId
     ? { state: contentId === desiredContentId ? 'desired' : 'other', contentId }
     : isSilent

@@ -145,7 +145,6 @@ function checkReach({ destinations }: UndoParts, { identity }: OrderSigner, { se
 async function checkAccepted(calls: Calls, members: readonly Member[], signal: AbortSignal): Promise<void> {
   const asked = members.filter((member) => member.name !== calls.selfName).slice(0, MAX_ASKED)
   const refuses = async (member: Member): Promise<boolean> => {
-    if (!calls.supports(member.name, 'order-policy')) return false
     const policy = await calls.call(member, ORDERS_POLICY, {}, { timeoutMs: CALL_TIMEOUT_MS, signal }).catch(() => undefined)
     return policy?.takesFromMembers === false
   }

@@ -213,15 +213,6 @@ test('an origin that was partitioned with one receiver adds its receipt to the h
   for (const name of ['seed1', 'ci']) await bed.shown(name, 'd1', (info) => statuses(info) === 'done,transfer-stalled')
 })
 
-test('no standby takes over while a receiver of version 0.1 lacks the content', async (t) => {
-  const { bed } = await underWay(t, SEEDS, ['web2'])
-  bed.cluster.unversioned.add('web2')
-  bed.kill('ci')
-  const info = await bed.shown('web1', 'd1', ({ notice }) => notice !== undefined)
-  assert.match(info.notice ?? '', /web2 is too old.*polycast deliveries resume d1/)
-  assert.equal(info.driver, undefined)
-})
-
 test('the same id at another node joins the delivery; another order with it is refused', async (t) => {
   const { bed, source, letGo } = await underWay(t, SEEDS, ['web2'])
   assert.equal((await bed.of('seed1').orders.findSame({ source, selector: 'role=web', id: 'd1' }))?.origin, 'ci')

@@ -65,7 +65,7 @@ export async function holdingLock<T>(
   work: (grantors: () => string[]) => Promise<T>,
 ): Promise<T> {
   const { calls, records, time, closing } = parts
-  const replicas = records.replicas.of(subject).flatMap(({ name }) => (calls.supports(name, 'id-locks') ? name : []))
+  const replicas = records.replicas.of(subject).map(({ name }) => name)
   const askedAt = new Map<string, number>()
   try {
     for (const name of replicas.toSorted()) {

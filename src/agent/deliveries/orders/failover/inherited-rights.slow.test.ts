@@ -19,7 +19,7 @@ async function withSecret(t: TestContext) {
     const forged = { ...order, contentId, ticket: { ...order.ticket, swarmId: contentId } }
     const { records, node } = bed.of('db1')
     await records.write(subjectOf(id), [{ key: SEED_KEY, value: true }], { term: 1 })
-    await records.write(subjectOf(id), orderChanges(forged, node.time.now(), false), { term: 1 })
+    await records.write(subjectOf(id), orderChanges(forged, node.time.now()), { term: 1 })
     assert.equal(headOf(bed.of('seed1').records.held(subjectOf(id)))?.contentId, contentId)
   }
   return { ...made, forge }

@@ -22,7 +22,6 @@ import type { Change, Written } from '../../../cluster/records/records.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import { shunsOlderStandbys } from '../order-needs.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import { partialError } from '../receivers.ts'
 import { DELIVERY_COMMAND, DELIVERY_DRIVES } from './failover-messages.ts'
@@ -117,8 +116,7 @@ export class LeadershipDriver {
     if (obstacle.type === 'failed') return `${errorOf(obstacle.failure).message} ${errorOf(obstacle.failure).advice}`
     const { coordinator } = obstacle
     const advice = `It resumes when ${coordinator} is back, or with: polycast deliveries resume ${id}`
-    if (obstacle.type === 'idle') return `Its coordinator ${coordinator} has not updated it for a week. ${advice}`
-    return `${coordinator} is gone, and the agent of ${obstacle.member} is too old to report to a standby. ${advice}`
+    return `Its coordinator ${coordinator} has not updated it for a week. ${advice}`
   }
 
   /** Returns the order with the lead of its first term. Errors: those of etcd, if etcd decides the steps of a rolling delivery. */
@@ -308,7 +306,7 @@ export class LeadershipDriver {
     return [
       ...receiptsOf(order.ended === undefined ? members : [...new Set([...members, ...Object.keys(order.members), ...namesIn(held)])]),
       ...(isOfSeed ? [{ key: SEED_KEY, value: true }] : []),
-      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now(), shunsOlderStandbys(calls, order)),
+      ...orderChanges(signed === undefined ? order : { ...order, signed }, time.now()),
       ...(hasClaim ? [{ key: CLAIM_KEY, value: undefined }] : []),
     ]
   }
@@ -363,7 +361,6 @@ function viewOf({ ledger, records, calls, guard, running }: LeadershipParts): Le
       return calls.isLive(name) ? 'live' : status === undefined ? 'unknown' : status === 'left' ? status : 'dead'
     },
     mayStandBy: (name) => guard === undefined || calls.member(name)?.isSeed !== false,
-    isOldAgent: (name) => calls.agentVersion(name) === undefined,
     coordinator: (id) => running(id) && (running(id)!.isHeldUp ? 'held-up' : 'running'),
   }
 }

@@ -21,7 +21,7 @@ test('a replica that has the order and only the later receipts knows how many me
     members: { b: null, c: null, d: null },
   } as unknown as LedOrder
   const missingWith = (names: string[], more = {}): number => {
-    const changes = [...orderChanges({ ...order, ...more }, 0, false), ...names.map((name) => memberChange(order, name))]
+    const changes = [...orderChanges({ ...order, ...more }, 0), ...names.map((name) => memberChange(order, name))]
     return missingMembersOf(new Map(changes.map(({ key, value }) => [key, { value: JSON.stringify(value) ?? '' }])) as never)
   }
   assert.deepEqual([missingWith(['b', 'c', 'd']), missingWith(['c']), missingWith(['b', 'c', 'gone'])], [0, 2, 1])

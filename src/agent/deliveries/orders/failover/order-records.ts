@@ -4,15 +4,14 @@
  *     owner      the name of the origin
  *     seed       set if the origin was a seed of a secured cluster
  *     claim      the last claim of a standby: only its ballot counts
- *     order      the order without its members, and their number; pinned until it has ended. `withNeeds` and `wrapped` keep it from older
- *                standbys
+ *     order      the order without its members, and their number; pinned until it has ended. `withNeeds` keeps it from older standbys
  *     m/NAME     the receipt of a member, or 0 while there is none
  */
 import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { EtcdEntry } from '../../../../core/delivery/leadership/leadership-types.ts'
 import { nodeName } from '../../../cluster/calls/call-fields.ts'
-import { unwrapped, wrapped } from '../../../cluster/calls/compat/unnumbered-orders.ts'
+import { unwrapped } from '../../../cluster/calls/compat/order-forms.ts'
 import { OWNER_KEY } from '../../../cluster/records/record-kinds.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
 import type { Subject } from '../../../cluster/records/record.ts'
@@ -20,7 +19,7 @@ import type { Change } from '../../../cluster/records/records.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { copiedOrder, rollout } from '../ledger/order-fields.ts'
-import { flagsOf, readingNeeds, withNeeds } from '../order-needs.ts'
+import { readingNeeds, withNeeds } from '../order-needs.ts'
 import { receipt } from '../receipt-fields.ts'
 
 export const ORDER_KEY = 'order'
@@ -44,13 +43,12 @@ export function idOf(subject: string): string | undefined {
   return subject.startsWith(subjectOf('')) ? subject.slice(subjectOf('').length) : undefined
 }
 
-/** The records of the order itself. `now` is this node's steady time. With `shunsOlder`, agents before 0.4.0 cannot read the order. */
-export function orderChanges(order: LedOrder, now: number, shunsOlder: boolean): Change[] {
+/** The records of the order itself. `now` is this node's steady time. */
+export function orderChanges(order: LedOrder, now: number): Change[] {
   const { members, givenAt: _givenAt, warnings = [], ...rest } = order
   const ageMs = Math.max(0, now - givenAtOf(order))
   const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs, memberCount: Object.keys(members).length }
-  const copy = withNeeds(value, order.rollout?.skipsAbsent === true ? ['skip-absent'] : shunsOlder ? ['outbound-members'] : [])
-  return [{ key: ORDER_KEY, value: wrapped(copy, flagsOf(order)), isPinned: order.ended === undefined }]
+  return [{ key: ORDER_KEY, value: withNeeds(value), isPinned: order.ended === undefined }]
 }
 
 export function ownerChange({ origin }: Lead): Change {
@@ -94,7 +92,7 @@ export function hasMember(subject: Subject | undefined, name: string): boolean {
 
 /**
  * How many members of an open order a subject lacks. Only the first write has all members, and a replica may have missed or lost it.
- * It is 0 for the orders of older agents, and for a standing order that is through, which finds its members by itself.
+ * It is 0 for a copy without the count, and for a standing order that is through, which finds its members by itself.
  */
 export function missingMembersOf(subject: Subject | undefined): number {
   const copied = readableCopy.safeParse(unwrapped(valueOf(subject?.get(ORDER_KEY)))).data

@@ -62,8 +62,6 @@ export const shownOrder = z.object({
   rateBytesPerSec: optional(time),
   /** If absent, each machine's own option applies. */
   priority: optional(priority),
-  /** Some of the members whose agents were too old for priorities at the time of the order. */
-  ignoringPriority: optional(z.array(nodeName)),
   isUncompressed: yes,
   /** If absent, each receiver's own option applies. */
   differences: optional(differenceMode),
@@ -99,7 +97,7 @@ export const shownOrder = z.object({
   returnsTo: optional(deliveryId),
   /** Its position among all orders, and in the history of its destination. Dry runs and image pulls have none. */
   rank: optional(time),
-  /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
+  /** The rank is from an `OrderClock`. A stored order may have none, or one by a wall clock. */
   isRanked: yes,
   /** The order has inherited its standing, so its timeout applies only until it is through. */
   outlastsTimeout: yes,

@@ -12,8 +12,7 @@ import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
 import type { PolycastError } from '../../../base/errors.ts'
 import { MachineDriver } from '../../../base/time/machine-driver.ts'
 import { unlessAborted } from '../../../base/waiting.ts'
-import { ifTooOld } from '../../../cluster/calls/compat/unknown-calls.ts'
-import { OFFER_CALLS } from '../../../cluster/calls/compat/unnumbered-orders.ts'
+import { OFFER_CALLS } from '../../../cluster/calls/compat/order-forms.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
@@ -168,7 +167,6 @@ export class Inbounds {
     { id, lead, attempt, anewFrom, order, remainingMs, retryOf, ...terms }: OfferParams & Pick<InboundTerms, 'image'>,
     from: Caller,
   ): Promise<ReceiverStateResult> {
-    if (attempt === 0) this.#warnIfBlind(id, from.name)
     try {
       const offer = { id, from, lead, attempt, anewFrom, order, remainingMs, retryOf, terms }
       return await this.#request((request) => ({ type: 'offer', request, ...offer }))
@@ -181,21 +179,6 @@ export class Inbounds {
         )
       throw error
     }
-  }
-
-  /**
-   * An older coordinator does not see outbound members, and leaves them out of its deliveries. It cannot be told so, which is why its
-   * receivers log a warning.
-   */
-  #warnIfBlind(delivery: string, from: string): void {
-    const { calls, log } = this.#parts
-    if (calls.supports(from, 'outbound-members') || calls.member(from) === undefined) return
-    const unseen = calls.live().filter(({ outbound }) => outbound !== undefined).length
-    if (unseen > 0)
-      log.warn(
-        { logCode: 'order-misses-outbound', delivery, from, unseen },
-        'an older agent has ordered this, and does not see the outbound members',
-      )
   }
 
   cancel(params: CancelParams, from: Caller): Promise<CancelResult> {
@@ -375,7 +358,7 @@ export class Inbounds {
     const { calls, ledger, images, callTimeoutMs } = this.#parts
     const options = { timeoutMs: callTimeoutMs, signal: this.#closing.signal }
     if (ledger.inbounds.get(params.id)?.image !== undefined)
-      // A pull writes nothing, so it needs no consent. A coordinator of version 0.2 could not give one.
+      // A pull writes nothing, so it needs no consent.
       return method === 'receipt' ? void (await (await images()).receipt(to, params, options)) : { state: 'standing' }
     switch (method) {
       case 'receipt':
@@ -383,12 +366,7 @@ export class Inbounds {
       case 'ready':
         return calls.call(to, DELIVERY_READY, params, options)
       case 'confirm':
-        // Version 0.1 knows only `delivery.ask`. An agent that has just started knows neither call.
-        return calls
-          .call(to, DELIVERY_CONFIRM, params, options)
-          .catch(
-            ifTooOld(DELIVERY_CONFIRM, () => calls.call(to, DELIVERY_ASK, params, options).then(() => ({ state: 'standing' }) as const)),
-          )
+        return calls.call(to, DELIVERY_CONFIRM, params, options)
     }
   }
 }

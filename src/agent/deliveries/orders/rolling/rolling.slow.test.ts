@@ -125,7 +125,8 @@ test('a silent member counts as failed, and a member without the hook or of an o
   const site = await ReleaseBed.open(t, ['ci'], 5)
   const { bed } = site
   bed.hooks.delete('web2')
-  bed.node('web3').handlers.delete('delivery.roll')
+  bed.cluster.protocols.set('web3', 7)
+  await bed.start('web3', { role: 'web' })
   bed.kill('web5')
   const paused = await bed.awaited(told(await site.release('ci', 'v1', { batch: '100%', maxFailed: '2' })))
   const codes = ['web2', 'web3', 'web5'].map((name) => receiptOf(paused, name).error?.code)

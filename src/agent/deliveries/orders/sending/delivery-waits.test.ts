@@ -12,7 +12,6 @@ test('only a member that answers without a sign of the order is reported as idle
   }
   const calls = {
     member: () => ({ status: 'alive' }),
-    supports: () => true,
     call: async ({ name }: { name: string }) => answers[name],
   }
   const parts = { calls, clock: systemClock, dataPlane: { waitOf: async () => undefined } }

@@ -82,7 +82,6 @@ async function ask(
   id: string,
   name: string,
 ): Promise<{ wait: string | undefined; haveBytes?: number | undefined }> {
-  if (!calls.supports(name, 'delivery-waits')) return { wait: 'the agent is too old to say why' }
   // The wait has a second timeout here, because the call's own runs in the data plane's thread, which may be what hangs.
   const calling = calls.call({ name }, DELIVERY_WAIT, { id }, { timeoutMs: ASK_MS }).catch(() => undefined)
   const answer = await within(clock, ASK_MS, calling)

@@ -48,8 +48,8 @@ export async function choiceOf(
 }
 
 /**
- * The attributes that receivers get for a path. Agents before 0.6.0 give the destination of several sources the mode of the sources'
- * directory. That may be /tmp, so they are told a mode with which only the owner can write.
+ * The attributes that receivers get for a path. A release of several sources gets the mode of the sources' directory.
+ * That may be /tmp, so receivers are told a mode with which only the owner can write.
  */
 export function attributesFor({ sources }: ChoiceWishes, attributes: FileAttributes): FileAttributes {
   return sources === undefined ? attributes : { ...attributes, mode: attributes.mode & 0o755, hasSeveralSources: true }

@@ -180,7 +180,7 @@ export class Orders {
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
     if (this.#parts.isUncompressed) record.isUncompressed = true
     const names = Object.keys(record.members)
-    Object.assign(record, priorityFields(this.#parts, undefined, names), await this.#rank(record, names, signer))
+    Object.assign(record, priorityFields(this.#parts, undefined), await this.#rank(record, names, signer))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record, signer)
     return this.#sent.begin(record, { source: planned.source, supply, abort, signer })
   }
@@ -188,7 +188,7 @@ export class Orders {
   /** Orders an image pull whose image is resolved. Errors: order-refused, shutting-down, overloaded, delivery-moved. */
   async pull(
     order: Required<Pick<OrderRecord, 'id' | 'name' | 'selector' | 'timeoutMs' | 'image'>>,
-    { names, fields }: Receivers,
+    { fields }: Receivers,
     { signer, priority }: { readonly signer?: OrderSigner | undefined; readonly priority?: Priority },
   ): Promise<SentDelivery> {
     this.#sent.mustHaveRoom(priority)
@@ -197,7 +197,7 @@ export class Orders {
       ...order,
       ...{ source, dest: '', createDirectories: false, ticket: NO_TICKET, isTracker: false, attempt: 0 },
       ...fields,
-      ...priorityFields(this.#parts, priority, names),
+      ...priorityFields(this.#parts, priority),
       createdAt: this.#parts.clock.now(),
       givenAt: this.#nextGivenAt(),
     }
@@ -292,7 +292,7 @@ export class Orders {
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-      ...priorityFields(this.#parts, order.priority, names),
+      ...priorityFields(this.#parts, order.priority),
       ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
       ...(differences !== 'auto' && { differences }),
       createdAt,

@@ -4,19 +4,15 @@ import { toldLead } from '../../../../core/delivery/lead.ts'
 import { givenAtOf, hasTimeout } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
-import { offerCallOf } from '../../../cluster/calls/compat/unnumbered-orders.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
-import { isOlder } from '../../upgrades/versions.ts'
 import { DELIVERY_ASK, DELIVERY_CANCEL, DELIVERY_NOTICE, DELIVERY_OFFER } from '../delivery-messages.ts'
 import type { OfferParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
-import { featuresOf, flagsOf, withNeeds } from '../order-needs.ts'
+import { featuresOf, withNeeds } from '../order-needs.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
-import type { OlderReceivers } from './older-receivers.ts'
 import type { Supply } from './ticket-supplier.ts'
 import type { SupplyLine } from './supply-line.ts'
 import type { ImageKind } from '../image-kind.ts'
@@ -33,7 +29,6 @@ export interface ReceiverCallParts extends Pick<Node, 'calls' | 'time' | 'log' |
 interface CallingDelivery {
   readonly order: OrderRecord
   readonly supply: SupplyLine
-  readonly older: OlderReceivers
   /** Aborts when the delivery ends. Recalls go on after that. */
   readonly signal: AbortSignal
   /** Whether a member will be invited to a multicast session, as far as can be told. */
@@ -61,23 +56,8 @@ export function giveNotice({ calls, guard }: Pick<ReceiverCallParts, 'calls' | '
 
 /** Never rejects. */
 export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, call: Call): Promise<CallResult> {
-  const result = await askReceiver(parts, delivery, call)
-  const { version } = delivery.order.steps?.program ?? {}
-  if (version === undefined || result.state !== 'ended' || result.receipt.status !== 'done') return result
-  // A member that has gone back to 0.5 keeps its receipt, but its protocol number shows that it does not run the ordered version.
-  const { calls } = parts
-  if (isOlder(version, '0.6.0') || !calls.isLive(call.member) || calls.supports(call.member, 'upgrade-audit')) return result
-  const error = fail('upgrade-failed', { variant: 'given-up', version, problem: 'kept crashing, or was replaced', running: '0.5' })
-  const { member, totalBytes, at } = result.receipt
-  return {
-    state: 'ended',
-    receipt: { member, status: 'failed', error: serialiseError(error), totalBytes, receivedBytes: 0, reusedBytes: 0, durationMs: 0, at },
-  }
-}
-
-async function askReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, call: Call): Promise<CallResult> {
   const { calls, log, callTimeoutMs: timeoutMs, closing, images } = parts
-  const { order, supply, older, signal } = delivery
+  const { order, supply, signal } = delivery
   const { image } = order
   const [callee, about] = [{ name: call.member }, { id: order.id, ...toldLead(order) }]
   try {
@@ -90,14 +70,9 @@ async function askReceiver(parts: ReceiverCallParts, delivery: CallingDelivery, 
         // certificate allows those tags.
         const options = { timeoutMs, signal, ...(parts.guard && { allowedTags: selectedTagsOf(order) }) }
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
-        // An older member would give the directory that gets several sources the mode, owner and time of the directory that holds them.
-        const isGathered = order.attributes?.hasSeveralSources === true && order.steps?.isRelease !== true
-        const features = [...featuresOf(order), ...(isGathered ? (['several-sources'] as const) : [])]
-        const isOutdated = calls.isLive(call.member) && !features.every((feature) => calls.supports(call.member, feature))
-        if (isOutdated) throw order.steps?.program ? fail('upgrade-refused', { variant: 'too-old' }) : fail('member-outdated', callee)
-        const send = (ticket: Ticket): Promise<CallResult> =>
-          calls.call(callee, { ...DELIVERY_OFFER, name: offerCallOf(flagsOf(order)) }, withNeeds({ ...offer, ticket }), options)
-        return await (older.has(call.member) ? older.offer(call.member, offer.ticket, send) : send(offer.ticket))
+        if (calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature)))
+          throw fail('member-outdated', callee)
+        return await calls.call(callee, DELIVERY_OFFER, withNeeds(offer), options)
       }
       case 'ask':
         return await calls.call(callee, DELIVERY_ASK, about, { timeoutMs, signal })

@@ -23,7 +23,6 @@ import type { WatchedTransfer, YieldWatch, YieldWatches } from '../yield-watches
 import { coordinatorOptions } from './coordinator-options.ts'
 import { explainDelivery, openingNotice } from './delivery-waits.ts'
 import { Followers } from './followers.ts'
-import { OlderReceivers } from './older-receivers.ts'
 import { callReceiver } from './receiver-calls.ts'
 import type { ReceiverCallParts } from './receiver-calls.ts'
 import { watchRetirements, type RetirementParts } from './retired-members.ts'
@@ -75,7 +74,6 @@ export class SentDelivery {
   readonly #parts: SentDeliveryParts
   readonly #abort: AbortController
   readonly #supply: SupplyLine
-  readonly #older: OlderReceivers
   readonly #coordinator: Coordinator<Request>
   readonly #driver: MachineDriver<CoordinatorInput<Request>, CoordinatorOutput<Request>>
   readonly #standstill: Standstill
@@ -108,7 +106,6 @@ export class SentDelivery {
     if (order.source.kind !== 'path' || order.contentId !== undefined || order.ended !== undefined) this.#endReading()
     if (order.ended !== undefined) this.#resolveEnded()
     this.#supply = this.#supplyLine(source)
-    this.#older = new OlderReceivers(parts, order, abort.signal)
     this.#coordinator = new Coordinator(coordinatorOptions(parts, order, this.#supply, source !== undefined))
     this.#driver = new MachineDriver(this.#coordinator, parts.time, (output) => this.#carryOut(output), { timers: parts.clock })
     this.#yields = parts.yields.watch({
@@ -263,7 +260,6 @@ export class SentDelivery {
         const delivery = {
           order,
           supply: this.#supply,
-          older: this.#older,
           signal: this.#abort.signal,
           isToBeInvited: (name: string) => this.#isToBeInvited(name),
         }

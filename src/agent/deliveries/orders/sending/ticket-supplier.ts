@@ -6,7 +6,6 @@ import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
-import type { Member } from '../../../cluster/membership/member.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { Provider } from '../../contents/provider-follower.ts'
@@ -93,17 +92,13 @@ export class TicketSupplier {
       return await this.#openAgain(order, source ?? sourceOf(order), { signal })
     } catch (error) {
       if (order.contentId !== undefined) throw error
-      return (await this.openAtHolder(order, signal)) ?? Promise.reject(error)
+      return (await this.#openAtHolder(order, signal)) ?? Promise.reject(error)
     }
   }
 
-  /** The supply of a member that has the whole content. Undefined if there is none among those asked, by default all. */
-  async openAtHolder(
-    { contentId, ticket, broughtBy: forMember }: OrderRecord,
-    signal: AbortSignal,
-    among?: readonly Member[],
-  ): Promise<Supply | undefined> {
-    const opened = await this.#parts.locator.id(contentId ?? ticket.swarmId, { avoid: new Set(), signal, isWhole: true, among, forMember })
+  /** The supply of a member that has the whole content. Undefined if there is none. */
+  async #openAtHolder({ contentId, ticket, broughtBy: forMember }: OrderRecord, signal: AbortSignal): Promise<Supply | undefined> {
+    const opened = await this.#parts.locator.id(contentId ?? ticket.swarmId, { avoid: new Set(), signal, isWhole: true, forMember })
     return opened?.known && { ticket: opened.ticket, isTracker: false, sealed: Promise.resolve(opened.known) }
   }
 

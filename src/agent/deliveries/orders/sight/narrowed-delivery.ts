@@ -8,7 +8,7 @@ import { TO_SEE_ALL } from './viewers.ts'
 export function withOwnReceipt(shown: Shown, member: string, { state, error }: Pick<DeliveryInfo, 'state' | 'error'>): Shown {
   const members = shown.members.filter(({ name }) => name === member)
   if (members.length === shown.members.length && shown.order.stopped === undefined) return shown
-  const { stopped: _stopped, ignoringPriority: _ignoring, ended, warnings = [], ...order } = shown.order
+  const { stopped: _stopped, ended, warnings = [], ...order } = shown.order
   const told = error && { error: error.code === 'cancelled' ? error : shortfallOf(shown.members) }
   const end = ended && { ended: { at: ended.at, isCancelled: ended.isCancelled, sentBytes: 0, ...told } }
   return {

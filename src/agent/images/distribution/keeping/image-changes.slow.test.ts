@@ -76,8 +76,9 @@ test('each selected member has a receipt, also one that is dead or too old', asy
   await pullThrough(n2, 'v1')
   bed.cluster.crash(n3.node)
   bed.cluster.setStatus('n3', 'dead')
+  bed.cluster.protocols.set('old', 7)
   bed.cluster.announce(await bed.cluster.start('old'))
-  const silent = ['n3 member-unreachable', 'old member-without-image-changes']
+  const silent = ['n3 member-unreachable', 'old member-outdated']
   assert.deepEqual(await change(n1, 'pin', 'all'), ['n1 image-not-here', 'n2 done', ...silent])
   assert.deepEqual(await change(n1, 'unpin', 'name=n2'), ['n2 done'])
   assert.deepEqual(await change(n1, 'remove', 'all'), ['n1 absent', 'n2 done', ...silent])

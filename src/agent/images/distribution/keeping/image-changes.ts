@@ -69,16 +69,14 @@ export class ImageChanges {
       const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
       return { ...order, ...(signed && { signed }) }
     }
-    const plain = sign({ action, image, force })
-    const withSent = sentAs === image ? plain : sign({ action, image, sentAs, force })
+    const change = sign({ action, image, ...(sentAs !== image && { sentAs }), force })
     const warnings = action === 'remove' ? await this.#endStanding([image, sentAs], selector, signer) : []
     const members: ImageReceipt[] = []
     let meant = image
     const queue = names.values()
     const take = async (): Promise<void> => {
       for (const name of queue) {
-        // An older agent has no sent images, and could not verify a signature that covers their name.
-        const { isSentAs, ...receipt } = await this.#ask(name, calls.supports(name, 'images') ? withSent : plain)
+        const { isSentAs, ...receipt } = await this.#ask(name, change)
         if (isSentAs) meant = sentAs
         members.push(receipt)
       }

@@ -182,6 +182,7 @@ test('each member that does not get the image is named, with the reason', async 
   const dead = await bed.start('n2')
   bed.cluster.crash(dead.node)
   bed.cluster.setStatus('n2', 'dead')
+  bed.cluster.protocols.set('old', 7)
   const old = await bed.cluster.start('old')
   bed.cluster.announce(old)
   const info = await pull(bed, first)
@@ -191,7 +192,7 @@ test('each member that does not get the image is named, with the reason', async 
     [
       ['n1', 'done', undefined],
       ['n2', 'unreachable', 'member-unreachable'],
-      ['old', 'failed', 'member-without-images'],
+      ['old', 'failed', 'member-outdated'],
     ],
   )
   const { pulls } = await first.service.images()

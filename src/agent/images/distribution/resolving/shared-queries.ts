@@ -79,7 +79,7 @@ export class SharedQueries {
     this.#calls = calls
     this.#clock = clock
     this.#cache = cache
-    this.#coordinators = new Coordinators(calls, () => (isSecured ? calls.seeds() : queryCandidates(calls)), MAX_SILENT)
+    this.#coordinators = new Coordinators(() => (isSecured ? calls.seeds() : queryCandidates(calls)), MAX_SILENT)
     const fallback = (key: string): RegistryResponse | undefined => {
       const response = cache.remember(key, NO_ANSWER)
       return response.last === undefined ? undefined : response
@@ -97,7 +97,7 @@ export class SharedQueries {
     isShared: (response: RegistryResponse) => boolean = () => true,
   ): Promise<RegistryResponse> {
     const calls = this.#calls
-    const turn = await this.#coordinators.ask(key, IMAGES_ASK, async ({ name }) => {
+    const turn = await this.#coordinators.ask(key, async ({ name }) => {
       const taken =
         name === calls.selfName ? this.#coordinator.take(key, name) : calls.call({ name }, IMAGES_ASK, { key }, this.#callOptions)
       return { name, ...(await taken) }

@@ -44,21 +44,14 @@ export function busyDataThread(witness: Witness, scene: Scene): Explanation {
 }
 
 /** The reason why a member had no lanes with one of its main peers. Either end may know it. */
-function obstacleOf(witness: Witness, { witnesses, gaps }: Scene): Explanation | undefined {
-  if (witness.lanes === undefined) return outdated(witness.name)
+function obstacleOf(witness: Witness, { witnesses }: Scene): Explanation | undefined {
   const minBytes = MIN_PARTNER_SHARE * (witness.receivedBytes + witness.sentBytes)
   for (const { peer } of witness.links.filter((link) => link.receivedBytes + link.sentBytes >= minBytes)) {
     const other = witnesses.find(({ name }) => name === peer)
-    const isOutdated =
-      other === undefined ? gaps.some((gap) => gap.member === peer && gap.reason === 'outdated') : other.lanes === undefined
-    const found = isOutdated ? outdated(peer) : (knownAt(witness, peer) ?? (other && knownAt(other, witness.name)))
+    const found = knownAt(witness, peer) ?? (other && knownAt(other, witness.name))
     if (found !== undefined) return found
   }
   return undefined
-}
-
-function outdated(name: string): Explanation {
-  return [`the agent of ${name} is of an older version`, `Upgrade the agent of ${name}.`]
 }
 
 function knownAt({ name, lanes }: Witness, peer: string): Explanation | undefined {

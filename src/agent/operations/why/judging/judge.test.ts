@@ -30,7 +30,7 @@ function withDelivery(more: Partial<DeliveryInfo>): Evidence {
 }
 
 function without(evidence: Evidence, member: string): Evidence {
-  return { ...evidence, witnesses: evidence.witnesses.filter(({ name }) => name !== member), gaps: [{ member, reason: 'outdated' }] }
+  return { ...evidence, witnesses: evidence.witnesses.filter(({ name }) => name !== member), gaps: [{ member, reason: 'silent' }] }
 }
 
 function tcp(resentShare: number, rttMs = 1, minRttMs = 0.1): Pick<LinkFacts, 'tcp'> {
@@ -290,8 +290,6 @@ const ADVICE: Record<string, [Evidence, RegExp]> = {
   'one lane had the only connection': [large({ c: lanes([0.9, 0]) }), /threads on the members that send to c/],
   'one lane had the digest': [large({ s: { ...lanes([0.9, 0.2, 0.2]), ...read({ digestMs: 0.9 * MS }) } }), /the digest kept one lane/],
   'the source was one stream': [large({ s: { ...ONE_CORE, ...read({ isOneStream: true }) } }), /a single stream/],
-  'the sender has no lanes': [large({ c: ONE_CORE, s: { lanes: undefined as never } }), /without lanes.*Upgrade the agent of s/],
-  'the sender measures nothing': [without(large({ c: ONE_CORE }), 's'), /without lanes.*Upgrade the agent of s/],
   'the connections of lanes were blocked': [
     large({ c: ONE_CORE, s: lanes([], { obstacles: [{ peer: 'c', reason: 'failed' }] }) }),
     /between s and c failed/,
@@ -351,9 +349,9 @@ test('a verdict tells of the pause that it leaves out', () => {
 test('missing evidence is named, with its reason', () => {
   const { sentence, advice, notes } = judge(withLinks(without(slowToC(), 'c'), () => ({ tcp: undefined as never })))
   assert.equal(sentence, 'The evidence is missing: there are no measurements from c.')
-  assert.match(advice, /^Upgrade the agent of c/)
+  assert.match(advice, /^Run polycast doctor c/)
   assert.deepEqual(notes, [
-    'No measurements from c: the agent is of an older version, which measures nothing.',
+    'No measurements from c: no answer.',
     'Packet loss was not measured: that needs Linux and the optional package koffi.',
   ])
 })

@@ -36,7 +36,6 @@ const MACHINE_LIMITS = [source, disk, frozenAgent, partlyYielding]
 const NETWORK_LIMITS = [lostFeedback, loss, wrongZone, socketBuffers, sharedLink, slowEnd]
 
 const GAP_WORDS: Readonly<Record<Gap['reason'], string>> = {
-  outdated: 'the agent is of an older version, which measures nothing',
   silent: 'no answer',
   'no-record': 'the agent moved no bytes for it, has restarted since, or has had many other transfers',
 }
@@ -122,7 +121,6 @@ function unknown(scene: Scene): Verdict {
     const lacking = receiver === undefined ? name : receiver.origin || 'its origin'
     const reason = gaps.find(({ member }) => member === lacking)?.reason ?? 'no-record'
     const advice = {
-      outdated: `Upgrade the agent of ${lacking}, and ask after the next delivery.`,
       silent: `Run polycast doctor ${lacking}`,
       'no-record': 'Ask again during or after the next delivery.',
     }[reason]

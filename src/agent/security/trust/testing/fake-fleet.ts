@@ -13,6 +13,5 @@ export function fakeFleet(issuer: Issuer, selfName: string, members: FakeMembers
     member: (name) => members.get(name),
     isAnswering: async (name) => !(members.get(name)?.isSilent ?? members.get(name)?.status !== 'alive'),
     replace: async (name, at) => void (await addRevocations(issuer.files, replacement(name, at))),
-    seedsWithoutGroups: async () => [],
   }
 }

@@ -13,8 +13,6 @@ export interface MemberPlace {
   readonly name: string
   readonly address: string
   readonly zone?: string
-  /** Set if the member runs a version that does not know of outbound members. */
-  readonly isOlder?: true
   /** Set for an outbound member. `lanAddress` is its swarm address within its own site. */
   readonly outbound?: { readonly seed: string; readonly site: string; readonly lanAddress: string; readonly isLive: boolean }
 }

@@ -34,11 +34,10 @@ export class Forwarding {
     this.#parts = parts
   }
 
-  /** Whether calls to a member are forwarded by seeds. An older agent does not know forwarded calls, so an outbound member dials it. */
+  /** Whether calls to a member are forwarded by seeds. */
   carries(member: string): boolean {
     const { places, isOutbound } = this.#parts
-    const place = places.byName(member)
-    return isOutbound ? place?.isOlder !== true : place?.outbound !== undefined
+    return isOutbound || places.byName(member)?.outbound !== undefined
   }
 
   /** Errors: those of `makeCall`. */

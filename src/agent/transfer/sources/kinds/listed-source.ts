@@ -72,6 +72,4 @@ export interface Lister {
   open<Opened>(source: UrlSource, order: ListedOrder<Opened>): Promise<Opened>
   /** Lists such a URL. With `isFresh` no object may come from an earlier version. */
   list(source: Pick<UrlSource, 'url' | 'headers' | 'memberSources'>, held: string | undefined, isFresh: boolean): Promise<Listed>
-  /** Whether an owner of version 0.2, which applies no rules, may deliver more than this node. */
-  needsRules?(url: string): Promise<boolean>
 }

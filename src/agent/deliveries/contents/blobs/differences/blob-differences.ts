@@ -5,7 +5,6 @@
  * Each difference is a content of its own. It can be fetched while it is being made, even while the newer blob is still arriving. One that
  * grows too long ends early, and the next question about the blob gets another older build or none.
  */
-import { isTar, TAR_HEADER_BYTES } from '../../../../../core/differences/stored-tar.ts'
 import type { PublishedContent, Ticket } from '../../../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, isPolycastError } from '../../../../base/errors.ts'
 import { canAffordDifferences, type DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
@@ -81,19 +80,14 @@ export class BlobDifferences {
     void this.serve({ ...params, mayWait: true }).catch(() => undefined) // a node that asks later gets the error
   }
 
-  /**
-   * The difference from the older blob that is here and most like the newer one.
-   *
-   * @param canApplyToTars false for an asker of an earlier version, which gets a plain tar whole
-   */
-  async serve(params: DifferenceParams, canApplyToTars: boolean = true): Promise<DifferenceResult> {
+  /** The difference from the older blob that is here and most like the newer one. */
+  async serve(params: DifferenceParams): Promise<DifferenceResult> {
     const { digest, older, mayWait = false } = params
-    const { dataPlane, closing, held, reading } = this.#parts
+    const { held, reading } = this.#parts
     const newer = reading(digest) ?? (await held(digest))
     if (newer === undefined || (newer.totalBytes ?? Infinity) < MIN_BLOB_BYTES || !canAffordDifferences()) return { state: 'none' }
     const candidates = await this.#candidates(digest, older)
     if (candidates.length === 0) return { state: 'none' }
-    if (!canApplyToTars && isTar(await dataPlane.read(newer.contentId, 0, TAR_HEADER_BYTES, closing))) return { state: 'none' }
     if (!mayWait && candidates.length > 1 && !this.#likeness.isKnown({ ...newer, digest }, candidates)) {
       this.prepare(params)
       return { state: 'making' }

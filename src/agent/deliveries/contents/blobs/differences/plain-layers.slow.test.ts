@@ -33,9 +33,8 @@ async function get(bed: BlobBed, name: string, order: BlobOrder): Promise<Buffer
 }
 
 /** The receiver has the older layer, and asks the cluster for the newer one. Returns the outcome of its rebuild. */
-async function send(t: TestContext, atSender: readonly Buffer[], protocol?: number): Promise<RebuildOutcome | undefined> {
+async function send(t: TestContext, atSender: readonly Buffer[]): Promise<RebuildOutcome | undefined> {
   const bed = await BlobBed.open(t, ['sender'], { isSecured: false, layers: layers as DifferenceThreads })
-  if (protocol !== undefined) bed.cluster.protocols.set('receiver', protocol)
   await bed.start('receiver')
   await bed.during(get(bed, 'receiver', bed.blob(older).order))
   for (const bytes of atSender) await bed.during(get(bed, 'sender', bed.blob(bytes).order))
@@ -59,8 +58,4 @@ test('a layer that is a plain tar arrives as a difference, even without a source
 
 test('when only the receiver has the older layer, the newer one arrives whole', async (t) => {
   assert.equal(await send(t, [newer]), 'no-difference')
-})
-
-test('an agent of an earlier version gets the whole layer', async (t) => {
-  assert.equal(await send(t, [older, newer], 3), 'no-difference')
 })
