@@ -5,6 +5,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import type { Hazard } from '#src/core/lib/hazards/hazard-table.js'
 import { Random } from '#src/core/lib/random.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { filesByKind, harm, HARMS } from '../storm/world/damage.ts'
 import { Cluster } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -51,7 +52,7 @@ test('an agent starts on damaged state, brings back nothing old, keeps the files
   }
 })
 
-test('a member that has lost its certificate names that file, and not an option that needs a secured cluster', async (t) => {
+test(variation('a member that has lost its certificate names that file, and not an option that needs a secured cluster'), async (t) => {
   const cluster = await Cluster.open(t)
   const dataDirectory = await new SecuredCluster(cluster).directory('n1')
   rmSync(path.join(dataDirectory, 'trust/node.pem'))

@@ -7,6 +7,7 @@ import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import { answer, inTurn, serve, UnrulyServer, type Handler } from '#src/agent/transfer/sources/testing/unruly-server.js'
 import { Random } from '#src/core/lib/random.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, startCli, until, type Agent } from '../testing/cluster.ts'
 import { NO_DISK, smallDisk } from './testing/small-disk.ts'
 
@@ -46,7 +47,7 @@ test('a full destination is named, nothing is left there, and the delivery works
   assert.equal(await hashOf(path.join(disk, 'app.bin')), sha256(bytes))
 })
 
-test('an agent with a small data directory', async (t) => {
+test(variation('an agent with a small data directory'), async (t) => {
   const cluster = await Cluster.open(t)
   const disk = await smallDisk(t, 6 * MIB)
   if (disk === undefined) return t.skip(NO_DISK)
@@ -74,7 +75,7 @@ test('an agent with a small data directory', async (t) => {
   })
 })
 
-test('contents of earlier days make way, and some of the disk stays free', async (t) => {
+test(variation('contents of earlier days make way, and some of the disk stays free'), async (t) => {
   const cluster = await Cluster.open(t)
   const disk = await smallDisk(t, 40 * MIB)
   if (disk === undefined) return t.skip(NO_DISK)
@@ -103,7 +104,7 @@ test('contents of earlier days make way, and some of the disk stays free', async
   await assertSound(agent)
 })
 
-test('the next version of a delivery is quick, whatever else the machine has fetched', async (t) => {
+test(variation('the next version of a delivery is quick, whatever else the machine has fetched'), async (t) => {
   const cluster = await Cluster.open(t)
   const server = await UnrulyServer.start()
   t.after(() => server.close())
@@ -293,7 +294,7 @@ test('a sender and a member', async (t) => {
     assert.equal(await hashOf(member!.received('cancelled/app.bin')), sha256(bytes))
   })
 
-  await t.test('Ctrl-C at any point of a send leaves all of the file or nothing', async () => {
+  await t.test(variation('Ctrl-C at any point of a send leaves all of the file or nothing'), async () => {
     const random = new Random('interrupt')
     const folder = await folderAt('any')
     const bytes = sampleBytes('any point', 4 * MIB)
@@ -365,7 +366,7 @@ const sources: { name: string; handler: Handler; isReset?: true; code?: string; 
   { name: 'the right digest', handler: serve({ bytes: SOURCE }), digest: `sha256:${sha256(SOURCE)}` },
 ]
 
-test('polycast get of sources that misbehave', async (t) => {
+test(variation('polycast get of sources that misbehave'), async (t) => {
   const cluster = await Cluster.open(t)
   const server = await UnrulyServer.start()
   t.after(() => server.close())

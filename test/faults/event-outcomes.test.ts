@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { EventSent } from '#src/agent/api/http/schemas/schemas-gossip.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, PATIENT, until } from '../testing/cluster.ts'
 
 const HANDLERS: Readonly<Record<string, string>> = {
@@ -49,7 +50,7 @@ test('a query says of each member what became of it', async (t) => {
   assert.deepEqual([down.code, down.stdout], [3, 'web1: 0.42\nweb2: dead\n1 of 2 members answered\n'])
 })
 
-test('an event for some members runs the handlers of those alone, and says how they ended', async (t) => {
+test(variation('an event for some members runs the handlers of those alone, and says how they ended'), async (t) => {
   const cluster = await Cluster.open(t)
   const seen = path.join(cluster.directory, 'seen')
   const names = ['web1', 'web2', 'web3', 'db1']

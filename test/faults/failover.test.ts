@@ -4,7 +4,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
-import { sampled, strideOf } from '#src/core/lib/testing/sampling.js'
+import { sampled, strideOf, variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, eventsOf, hashOf, KIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const SEEDS = ['s1', 's2', 's3']
@@ -22,7 +22,7 @@ test('three seeds and two members', async (t) => {
   const agents = await cluster.startAll([...SEEDS, 'n1', 'n2'], flagsOf)
   const [s1, s2, s3, n1, n2] = agents as [Agent, Agent, Agent, Agent, Agent]
 
-  await t.test('all seeds are restarted in turn during a series of deliveries', async () => {
+  await t.test(variation('all seeds are restarted in turn during a series of deliveries'), async () => {
     let isRestarting = true
     const ids: string[] = []
     const series = (async () => {

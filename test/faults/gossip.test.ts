@@ -13,6 +13,7 @@ import { encodePacketMessage } from '#src/core/gossip/codec/memberlist-codec.js'
 import type { PacketMessage } from '#src/core/gossip/codec/memberlist-messages.js'
 import { composePacket } from '#src/core/gossip/codec/packet.js'
 import { composeStream } from '#src/core/gossip/codec/memberlist-stream.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MIB, nextAddress, runMs, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 
 const names = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, k) => `${prefix}${k}`)
@@ -125,7 +126,7 @@ test('a member that is killed, taken over, told to stop, and that leaves and joi
   })
 })
 
-test('of two alone by one name the one that was there first stays', async (t) => {
+test(variation('of two alone by one name the one that was there first stays'), async (t) => {
   const cluster = await Cluster.open(t)
   const first = await cluster.start('twin')
   const second = await cluster.start('twin', { join: [first], dataDirectory: path.join(cluster.directory, 'data-second') })
@@ -138,7 +139,7 @@ test('of two alone by one name the one that was there first stays', async (t) =>
   )
 })
 
-test('islands, names with several addresses, and addresses that answer late', async (t) => {
+test(variation('islands, names with several addresses, and addresses that answer late'), async (t) => {
   const cluster = await Cluster.open(t)
   const addresses = [nextAddress(), nextAddress()] as const
   const join = (address: string): string[] => ['--gossip-port', '7946', '--join', `${address}:7946`]
@@ -157,7 +158,7 @@ test('islands, names with several addresses, and addresses that answer late', as
   await seen([a, e], 'e', 'alive')
 })
 
-test('eight members: one is stopped for a while, half are restarted, a thousand events', async (t) => {
+test(variation('eight members: one is stopped for a while, half are restarted, a thousand events'), async (t) => {
   const cluster = await Cluster.open(t)
   const agents = await cluster.startAll(names('m', 8))
   const stopped = agents[7]!
@@ -226,7 +227,7 @@ test('keys are changed while a member is stopped', async (t) => {
   })
 })
 
-test('a cluster in the clear gets its first keys while it runs, one agent after the other', async (t) => {
+test(variation('a cluster in the clear gets its first keys while it runs, one agent after the other'), async (t) => {
   const cluster = await Cluster.open(t)
   const keyFile = await cluster.file('keys', Buffer.from(randomBytes(32).toString('base64')))
   const flags: string[] = []
@@ -244,7 +245,7 @@ test('a cluster in the clear gets its first keys while it runs, one agent after 
   assert.equal((await agents[0]!.members()).length, agents.length)
 })
 
-test('changed keys that cannot be written are used, and an operator is told', async (t) => {
+test(variation('changed keys that cannot be written are used, and an operator is told'), async (t) => {
   const cluster = await Cluster.open(t)
   const base64 = (): Buffer => Buffer.from(`${randomBytes(32).toString('base64')}\n`)
   const keyFile = await cluster.file('keyring', base64())
@@ -260,7 +261,7 @@ test('changed keys that cannot be written are used, and an operator is told', as
   assert.ok(agent.isRunning)
 })
 
-test('a member with the right key that floods: memory and CPU stay bounded, the cluster stays', async (t) => {
+test(variation('a member with the right key that floods: memory and CPU stay bounded, the cluster stays'), async (t) => {
   const cluster = await Cluster.open(t)
   const key = randomBytes(32)
   const keyFile = await cluster.file('keys', Buffer.from(key.toString('base64')))

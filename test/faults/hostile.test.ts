@@ -6,6 +6,7 @@ import { connect, type Socket } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
 import { Random } from '#src/core/lib/random.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { encodeFrame, FRAME_TYPES } from '#src/core/swarm/index.js'
 import { Reader } from '#src/core/wire/reader.js'
 import { Writer } from '#src/core/wire/writer.js'
@@ -135,7 +136,7 @@ function versioned(version: number): Uint8Array {
   return body.finish()
 }
 
-test('a protocol violation is answered with a reason, and ends the connection', async (t) => {
+test(variation('a protocol violation is answered with a reason, and ends the connection'), async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('s')
   for (const { name, bytes, reason } of faults) {
@@ -221,7 +222,7 @@ test('random bytes and mutated streams end connections, not agents; the next del
   for (const line of sender!.log) assert.notEqual(line.level, 'stderr', line.msg)
 })
 
-test('a peer that talks and never reads does not fill the memory of an agent', async (t) => {
+test(variation('a peer that talks and never reads does not fill the memory of an agent'), async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('s')
   const before = agent.rssBytes()

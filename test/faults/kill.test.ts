@@ -7,7 +7,7 @@ import { readHave } from '#src/agent/transfer/store/disk/have-file.js'
 import { averageChunkBytes, Chunker } from '#src/core/content/index.js'
 import type { Bitfield } from '#src/core/lib/bitfield.js'
 import { Random } from '#src/core/lib/random.js'
-import { casesOf, sampled } from '#src/core/lib/testing/sampling.js'
+import { casesOf, sampled, variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /**
@@ -116,40 +116,43 @@ test(sampled('three receivers that are killed at random all end with the right b
   }
 })
 
-test('a sender killed when its content is spread: the others finish among themselves, and it tells so when it is back', async (t) => {
-  const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], (name) => ({
-    flags: ['--upload-rate', name === 's' ? '8MiB' : '1MiB', '--swarm-upload-window', '64KiB'],
-  }))
-  const bytes = sampleBytes('spread', 12 * MIB)
-  const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
-  const { directory, chunkCount } = await contentAt(sender!)
-  await until('the receivers together hold all chunks', async () => {
-    const all = new Set<number>()
-    for (const receiver of receivers) {
-      if (!existsSync(path.join(receiver.dataDirectory, 'contents', directory, 'have'))) continue
-      for (const [first, count] of (await claimed(receiver, directory, chunkCount)).ranges()) {
-        for (let chunk = first; chunk < first + count; chunk++) all.add(chunk)
+test(
+  variation('a sender killed when its content is spread: the others finish among themselves, and it tells so when it is back'),
+  async (t) => {
+    const cluster = await Cluster.open(t)
+    const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], (name) => ({
+      flags: ['--upload-rate', name === 's' ? '8MiB' : '1MiB', '--swarm-upload-window', '64KiB'],
+    }))
+    const bytes = sampleBytes('spread', 12 * MIB)
+    const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
+    const { directory, chunkCount } = await contentAt(sender!)
+    await until('the receivers together hold all chunks', async () => {
+      const all = new Set<number>()
+      for (const receiver of receivers) {
+        if (!existsSync(path.join(receiver.dataDirectory, 'contents', directory, 'have'))) continue
+        for (const [first, count] of (await claimed(receiver, directory, chunkCount)).ranges()) {
+          for (let chunk = first; chunk < first + count; chunk++) all.add(chunk)
+        }
       }
+      return all.size === chunkCount
+    })
+    await sender!.end('SIGKILL')
+    const atKill = await Promise.all(receivers.map(haveBytes))
+    assert.ok(
+      atKill.some((have) => have < bytes.length),
+      'it was killed before all had everything',
+    )
+    for (const receiver of receivers) {
+      await until(`${receiver.name} has it at its place`, () => existsSync(receiver.received('app.bin')))
+      assert.equal(await hashOf(receiver.received('app.bin')), sha256(bytes))
     }
-    return all.size === chunkCount
-  })
-  await sender!.end('SIGKILL')
-  const atKill = await Promise.all(receivers.map(haveBytes))
-  assert.ok(
-    atKill.some((have) => have < bytes.length),
-    'it was killed before all had everything',
-  )
-  for (const receiver of receivers) {
-    await until(`${receiver.name} has it at its place`, () => existsSync(receiver.received('app.bin')))
-    assert.equal(await hashOf(receiver.received('app.bin')), sha256(bytes))
-  }
-  await sender!.start()
-  const delivery = await sender!.ended(id)
-  assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
-  for (const receiver of receivers) assert.equal(receiptOf(delivery, receiver.name).totalBytes, bytes.length)
-  assert.equal(await sender!.metric('polycast_swarm_sent_bytes_total'), 0, 'nothing was left for it to send')
-})
+    await sender!.start()
+    const delivery = await sender!.ended(id)
+    assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
+    for (const receiver of receivers) assert.equal(receiptOf(delivery, receiver.name).totalBytes, bytes.length)
+    assert.equal(await sender!.metric('polycast_swarm_sent_bytes_total'), 0, 'nothing was left for it to send')
+  },
+)
 
 test('a sender killed before its content is spread goes on when it is back', async (t) => {
   const cluster = await Cluster.open(t)

@@ -4,6 +4,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import { descriptors } from '#src/agent/transfer/data-plane/lanes/descriptors.js'
+import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
 import { programWith } from '../testing/bundle.ts'
 import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { NO_DISK, smallDisk } from './testing/small-disk.ts'
@@ -56,20 +57,24 @@ function sentBytes(sender: Agent): Promise<number> {
 }
 
 for (const victim of ['receiver', 'origin'] as const) {
-  test(`after kill -9 of the ${victim} and a restart, the delivery goes on from the bytes that have come`, { skip }, async (t) => {
-    const cluster = await Cluster.open(t, WITH_QUICK_LINKS)
-    const [origin, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: FLAGS }))) as [Agent, Agent]
-    const id = await beginInLanes(origin, receiver, await cluster.file('large', BYTES))
-    const killed = { origin, receiver }[victim]
-    await killed.end('SIGKILL')
-    const sentBefore = killed === origin ? 0 : await sentBytes(origin)
-    await killed.start()
-    await limit(origin, 0)
-    await requireResumed(origin, receiver.received('large'), id, sentBefore)
-  })
+  test(
+    variationIf(victim === 'origin', `after kill -9 of the ${victim} and a restart, the delivery goes on from the bytes that have come`),
+    { skip },
+    async (t) => {
+      const cluster = await Cluster.open(t, WITH_QUICK_LINKS)
+      const [origin, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: FLAGS }))) as [Agent, Agent]
+      const id = await beginInLanes(origin, receiver, await cluster.file('large', BYTES))
+      const killed = { origin, receiver }[victim]
+      await killed.end('SIGKILL')
+      const sentBefore = killed === origin ? 0 : await sentBytes(origin)
+      await killed.start()
+      await limit(origin, 0)
+      await requireResumed(origin, receiver.received('large'), id, sentBefore)
+    },
+  )
 }
 
-test('a cancel ends the transfer on both sides, and a new order gets only the rest', { skip }, async (t) => {
+test(variation('a cancel ends the transfer on both sides, and a new order gets only the rest'), { skip }, async (t) => {
   const cluster = await Cluster.open(t, WITH_QUICK_LINKS)
   const [origin, receiver] = (await cluster.startAll(['s', 'n1'], () => ({ flags: FLAGS }))) as [Agent, Agent]
   const file = await cluster.file('large', BYTES)
@@ -85,22 +90,26 @@ test('a cancel ends the transfer on both sides, and a new order gets only the re
   assert.deepEqual([...origin.logged('lanes-failed'), ...receiver.logged('lanes-failed')], [])
 })
 
-test('a disk that fills up under the lanes gives no-space, and the agent takes the content once there is room', { skip }, async (t) => {
-  const cluster = await Cluster.open(t, WITH_QUICK_LINKS)
-  const disk = await smallDisk(t, 256 * MIB)
-  if (disk === undefined) return t.skip(NO_DISK)
-  const files = path.join(cluster.directory, 'files')
-  const [origin, receiver] = (await cluster.startAll(['s', 'n1'], (name) =>
-    name === 'n1' ? { dataDirectory: path.join(disk, 'data'), flags: [...FLAGS, '--dest-root', files] } : { flags: FLAGS },
-  )) as [Agent, Agent]
-  const file = await cluster.file('large', BYTES)
-  const id = await beginInLanes(origin, receiver, file)
-  const ballast = path.join(disk, 'ballast')
-  await assert.rejects(writeFile(ballast, [BYTES, BYTES]), { code: 'ENOSPC' })
-  await limit(origin, 0)
-  assert.equal(receiptOf(await origin.ended(id), 'n1').error?.code, 'no-space')
-  await rm(ballast)
-  const again = await origin.send(file, { selector: 'all', dest: 'large' })
-  assert.equal(again.state, 'done', JSON.stringify(again))
-  assert.equal(await hashOf(path.join(files, 'large')), HASH)
-})
+test(
+  variation('a disk that fills up under the lanes gives no-space, and the agent takes the content once there is room'),
+  { skip },
+  async (t) => {
+    const cluster = await Cluster.open(t, WITH_QUICK_LINKS)
+    const disk = await smallDisk(t, 256 * MIB)
+    if (disk === undefined) return t.skip(NO_DISK)
+    const files = path.join(cluster.directory, 'files')
+    const [origin, receiver] = (await cluster.startAll(['s', 'n1'], (name) =>
+      name === 'n1' ? { dataDirectory: path.join(disk, 'data'), flags: [...FLAGS, '--dest-root', files] } : { flags: FLAGS },
+    )) as [Agent, Agent]
+    const file = await cluster.file('large', BYTES)
+    const id = await beginInLanes(origin, receiver, file)
+    const ballast = path.join(disk, 'ballast')
+    await assert.rejects(writeFile(ballast, [BYTES, BYTES]), { code: 'ENOSPC' })
+    await limit(origin, 0)
+    assert.equal(receiptOf(await origin.ended(id), 'n1').error?.code, 'no-space')
+    await rm(ballast)
+    const again = await origin.send(file, { selector: 'all', dest: 'large' })
+    assert.equal(again.state, 'done', JSON.stringify(again))
+    assert.equal(await hashOf(path.join(files, 'large')), HASH)
+  },
+)

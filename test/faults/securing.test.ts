@@ -8,6 +8,7 @@ import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { beginCluster } from '#src/agent/security/trust/secure-node.js'
 import type { NewToken } from '#src/agent/security/trust/trust-api.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, nextAddress, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
 
 const ROOT_ONLY = { skip: process.getuid?.() !== 0 && 'NOT RUN: only root can give a directory away' }
@@ -55,7 +56,7 @@ test('a member keeps its name when its cluster is secured, and cannot go back un
   assert.equal(warned.logged('although it has the option insecure').length, 1)
 })
 
-test('members that keep --insecure and their own gossip key still form one secured cluster, even after a renewal', async (t) => {
+test(variation('members that keep --insecure and their own gossip key still form one secured cluster, even after a renewal'), async (t) => {
   const cluster = await Cluster.open(t)
   const key = Buffer.from((await runCli('keygen')).stdout)
   const flagsOf = async (name: string): Promise<string[]> => ['--insecure', '--gossip-key-file', await cluster.file(`${name}.key`, key)]
@@ -69,7 +70,7 @@ test('members that keep --insecure and their own gossip key still form one secur
   for (const agent of [s, n1]) assert.equal(agent.logged('although it has the option gossip-key-file').length, 1)
 })
 
-test('joins that fail', async (t) => {
+test(variation('joins that fail'), async (t) => {
   const cluster = await Cluster.open(t)
   const s = await firstSeed(t, cluster)
 
@@ -95,7 +96,7 @@ test('joins that fail', async (t) => {
   })
 })
 
-test('when a cluster was created with its clock ahead, a failed join suggests ca rotate, and that fixes it', async (t) => {
+test(variation('when a cluster was created with its clock ahead, a failed join suggests ca rotate, and that fixes it'), async (t) => {
   const cluster = await Cluster.open(t)
   const s = await firstSeed(t, cluster, 9 * 3_600_000)
   assert.match((await join(cluster, s, 'n1')).stderr, /The clocks agree[^]*polycast ca rotate/)
@@ -104,7 +105,7 @@ test('when a cluster was created with its clock ahead, a failed join suggests ca
   await cluster.joined(s, await cluster.start('n1', { join: [s] }))
 })
 
-test('an agent that runs as root warns if its data directory belongs to another user', ROOT_ONLY, async (t) => {
+test(variation('an agent that runs as root warns if its data directory belongs to another user'), ROOT_ONLY, async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('a')
   await agent.end('SIGTERM')
@@ -113,7 +114,7 @@ test('an agent that runs as root warns if its data directory belongs to another 
   await until('it has warned', () => agent.logged('data directory of another user').length === 1)
 })
 
-test("a seed's backup is restored under each configuration of the manual", async (t) => {
+test(variation("a seed's backup is restored under each configuration of the manual"), async (t) => {
   const cluster = await Cluster.open(t)
   const s = await firstSeed(t, cluster)
   const [backup, config] = ['s.tar.gz', 'agent.yaml'].map((name) => path.join(cluster.directory, name)) as [string, string]

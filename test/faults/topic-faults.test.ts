@@ -6,6 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { start, type Running } from '#src/cli/testing/test-cli.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, MIB, until, type Agent } from '../testing/cluster.ts'
 import { listening, refusal, shell } from '../testing/shell.ts'
@@ -103,7 +104,7 @@ test('two agents', async (all) => {
   })
 })
 
-test('pub --lines, stream send and a recording go on over a stop and a kill -9 of their agent', async (t) => {
+test(variation('pub --lines, stream send and a recording go on over a stop and a kill -9 of their agent'), async (t) => {
   const cluster = await Cluster.open(t)
   const a = await cluster.start('a')
   const api = { port: Number(a.http.split(':')[1]) }
@@ -232,7 +233,7 @@ test('three agents, of which one has a small disk', async (all) => {
   })
 })
 
-test('old messages go by age and by bytes; the last one stays, and a late subscriber is told what is gone', async (t) => {
+test(variation('old messages go by age and by bytes; the last one stays, and a late subscriber is told what is gone'), async (t) => {
   const cluster = await Cluster.open(t)
   const [a, b] = (await cluster.startAll(['a', 'b'], (name) => ({
     flags: name === 'a' ? ['--live-quota', '24MB'] : ['--topic-keep', '1s'],
@@ -259,7 +260,7 @@ test('old messages go by age and by bytes; the last one stays, and a late subscr
   assert.ok((await b.metric('polycast_live_swarm_bytes_total')) > 0, 'long history comes by swarms')
 })
 
-test('a publisher whose clock jumps by a year, forward and back: order, ages and history stay', async (t) => {
+test(variation('a publisher whose clock jumps by a year, forward and back: order, ages and history stay'), async (t) => {
   const cluster = await Cluster.open(t)
   const offset = await cluster.file('offset', Buffer.from('0'))
   const clock = `const now = Date.now; Date.now = () => now() + Number(require('fs').readFileSync(${JSON.stringify(offset)}, 'utf8'))`

@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { MIB, sampleBytes, watchCli } from '../testing/cluster.ts'
 import { outputOf } from '../testing/shell.ts'
 
@@ -32,6 +33,6 @@ test('where the kernel can limit links, the demo sends a file over them in both 
   assert.match(output, /^compared +16 files/m)
 })
 
-test('without unshare, the demo says why the senders limit themselves, and sends a directory in both ways', async (t) => {
+test(variation('without unshare, the demo says why the senders limit themselves, and sends a directory in both ways'), async (t) => {
   assert.match(await demo(t, 'app', { PATH: '/nonexistent' }), /each sender limits itself to 500 Mbit\/s.*(?:unshare|Linux)/)
 })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until } from '../testing/cluster.ts'
 
 test('a source sent with --detach may be deleted at once, even if the agents restart and a receiver comes later', async (t) => {
@@ -37,7 +38,7 @@ test('a source sent with --detach may be deleted at once, even if the agents res
   assert.deepEqual(await readFile(late.received('late-tree/a')), bytes.tree)
 })
 
-test('a source that cannot be read is the error of the command, with --detach too', async (t) => {
+test(variation('a source that cannot be read is the error of the command, with --detach too'), async (t) => {
   const cluster = await Cluster.open(t)
   const [sender] = await cluster.startAll(['s', 'n1'])
   const missing = await sender!.cli('send', path.join(cluster.directory, 'none'), '--to', 'all', '--detach')

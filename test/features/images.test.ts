@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { gate } from '#src/agent/base/testing/test-time.js'
 import type { ImageList } from '#src/agent/images/distribution/image-schemas.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/distribution/testing/mock-registry.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { eventsOf, MIB, sampleBytes, until } from '../testing/cluster.ts'
 import { textsBelow } from '../testing/file-texts.ts'
 import { askMirror, damage, get, startMirrors, type Mirrors } from '../testing/mirror-client.ts'
@@ -128,7 +129,7 @@ async function loseOwnAgent({ registry, agents }: Mirrors): Promise<void> {
   assert.match(stdout, /2 of 2 members have/)
 }
 
-test('an image is brought to all members, over a restart of the agent that it was ordered at', async (t) => {
+test(variation('an image is brought to all members, over a restart of the agent that it was ordered at'), async (t) => {
   const { registry, agents } = await startMirrors(t, 3)
   const layer = sampleBytes('three', 2 * MIB)
   const image = registry.push('team/app', 'v1', [layer])
@@ -181,7 +182,7 @@ test('an image is brought to all members, over a restart of the agent that it wa
   assert.match(none.stderr, /registry/)
 })
 
-test('three agents, of which one has no room for a layer', async (t) => {
+test(variation('three agents, of which one has no room for a layer'), async (t) => {
   const other = await MockRegistry.start(t)
   const { registry, agents } = await startMirrors(t, 3, { n1: ['--preheat-bind', '127.0.0.1:0'], n3: ['--quota', '1MiB'] })
 

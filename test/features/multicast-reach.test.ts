@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { Cluster, freePort, until, type Agent } from '../testing/cluster.ts'
 import type { DoctorReport } from '#src/agent/cluster/gossip/examination/findings.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 /** The members that an agent's multicast reaches, and those that it hears. */
 async function neighboursOf(agent: Agent): Promise<{ readonly reached: string[]; readonly heard: string[] }> {
@@ -33,7 +34,7 @@ test('agents of one key know whom they reach; one with another key does not dist
   await until('who is gone is forgotten', async () => (await neighboursOf(a)).reached.join() === 'b')
 })
 
-test('without multicast nothing of it is there', async (t) => {
+test(variation('without multicast nothing of it is there'), async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('alone')
   const { multicast } = JSON.parse((await agent.cli('doctor', '--json')).stdout) as DoctorReport

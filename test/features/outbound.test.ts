@@ -5,6 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, PATIENT, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { problemsIn } from '../testing/doctor-problems.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -182,7 +183,7 @@ test('outbound members are full members', async (all) => {
   })
 })
 
-test('a lone seed remembers its outbound members over a restart, and keeps its limit', async (t) => {
+test(variation('a lone seed remembers its outbound members over a restart, and keeps its limit'), async (t) => {
   const cluster = await Cluster.open(t)
   const secured = new SecuredCluster(cluster)
   const seed = await cluster.start('seed', {

@@ -1,6 +1,7 @@
 /** Limits that change while something is being sent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MIB, sampleBytes, type Agent } from '../testing/cluster.ts'
 
 test('a transfer that would take a quarter of an hour is over soon after its limit was lifted', async (t) => {
@@ -12,7 +13,7 @@ test('a transfer that would take a quarter of an hour is over soon after its lim
   assert.equal((await sender.ended(id)).state, 'done')
 })
 
-test('the --rate of a delivery also limits its relaying receivers, and does not slow other deliveries', async (t) => {
+test(variation('the --rate of a delivery also limits its relaying receivers, and does not slow other deliveries'), async (t) => {
   const cluster = await Cluster.open(t)
   const agents = (await cluster.startAll(['s', 'n1', 'n2', 'n3'])) as [Agent, Agent, Agent, Agent]
   const [sender] = agents
@@ -56,7 +57,7 @@ test('the --rate of a delivery also limits its relaying receivers, and does not 
   })
 })
 
-test('offsite-rate slows only the transfers between zones, at the sender or at the receiver', async (t) => {
+test(variation('offsite-rate slows only the transfers between zones, at the sender or at the receiver'), async (t) => {
   const cluster = await Cluster.open(t)
   const flags = (name: string): string[] => [
     '--tag',

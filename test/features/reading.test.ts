@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MIB, until, type Agent } from '../testing/cluster.ts'
 
 const BYTES = 24 * MIB
@@ -57,7 +58,7 @@ test('all of it is read as it comes, and its end long before the rest is here', 
   assert.ok(stdout === bytes.toString())
 })
 
-test('a reader is told when its content stops arriving', async (t) => {
+test(variation('a reader is told when its content stops arriving'), async (t) => {
   const { sender, url, deliveryId } = await arriving(t)
   const answer = await fetch(url)
   assert.equal(answer.status, 200)

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { lstat, readFile, readlink, rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { receiptOf, until, type Agent } from '../testing/cluster.ts'
 import { Site } from '../testing/release-site.ts'
 
@@ -124,7 +125,7 @@ test('three seeds and three members', async (t) => {
   })
 })
 
-test('two seeds, and the ordering one dies: it waits, says what to do, and resume goes on', async (t) => {
+test(variation('two seeds, and the ordering one dies: it waits, says what to do, and resume goes on'), async (t) => {
   const site = await Site.open(t, ['s1', 's2'], ['w1', 'w2'])
   const { command, letGo } = await site.rolling(site.seeds[0]!, 'v1')
   await site.seeds[0]!.end('SIGKILL')

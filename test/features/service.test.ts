@@ -4,6 +4,7 @@ import { existsSync, readFileSync, renameSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import type * as Koffi from 'koffi'
 import { Cluster, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
@@ -63,26 +64,29 @@ test('SIGHUP has an agent take what can be changed while it runs, name the rest,
   assert.deepEqual(await tags(), { canary: 'yes', role: 'db' })
 })
 
-test('a log that was renamed goes on under its name after each signal that asks for that, and none opens a debugger', async (t) => {
-  const cluster = await Cluster.open(t)
-  const log = path.join(cluster.directory, 'agent.log')
-  const agent = await cluster.start('n1', { launcher: ['sh', '-c', 'exec "$@" 2>>"$0"', log] })
-  await until('it logs that it is ready', () => readFileSync(log, 'utf8').includes('"ready"'))
-  for (const signal of ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const) {
-    const rotated = `${log}.${signal}`
-    renameSync(log, rotated)
-    const { size } = statSync(rotated)
-    agent.signal(signal)
-    await until('it writes where its log is to be', () => existsSync(log) && readFileSync(log, 'utf8').includes('was reloaded'))
-    assert.equal(statSync(rotated).size, size)
-    assert.equal(statSync(`/proc/${agent.pid}/fd/2`).ino, statSync(log).ino)
-  }
-  await agent.end('SIGTERM')
-  assert.match(readFileSync(log, 'utf8'), /"stopping"/)
-  assert.doesNotMatch(readFileSync(`${log}.SIGUSR1`, 'utf8'), /[Dd]ebugger/)
-})
+test(
+  variation('a log that was renamed goes on under its name after each signal that asks for that, and none opens a debugger'),
+  async (t) => {
+    const cluster = await Cluster.open(t)
+    const log = path.join(cluster.directory, 'agent.log')
+    const agent = await cluster.start('n1', { launcher: ['sh', '-c', 'exec "$@" 2>>"$0"', log] })
+    await until('it logs that it is ready', () => readFileSync(log, 'utf8').includes('"ready"'))
+    for (const signal of ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const) {
+      const rotated = `${log}.${signal}`
+      renameSync(log, rotated)
+      const { size } = statSync(rotated)
+      agent.signal(signal)
+      await until('it writes where its log is to be', () => existsSync(log) && readFileSync(log, 'utf8').includes('was reloaded'))
+      assert.equal(statSync(rotated).size, size)
+      assert.equal(statSync(`/proc/${agent.pid}/fd/2`).ino, statSync(log).ino)
+    }
+    await agent.end('SIGTERM')
+    assert.match(readFileSync(log, 'utf8'), /"stopping"/)
+    assert.doesNotMatch(readFileSync(`${log}.SIGUSR1`, 'utf8'), /[Dd]ebugger/)
+  },
+)
 
-test('a log on a full disk ends no agent', async (t) => {
+test(variation('a log on a full disk ends no agent'), async (t) => {
   const cluster = await Cluster.open(t)
   const agent = await cluster.start('n1', { launcher: ['sh', '-c', 'exec "$@" 2>/dev/full', 'sh'] })
   agent.signal('SIGHUP')
@@ -114,7 +118,7 @@ function notifySocket(t: { after: (end: () => void) => void }, file: string): ()
   }
 }
 
-test('the service manager is told when the agent is ready, reloads, lives and stops, and its commands are not', async (t) => {
+test(variation('the service manager is told when the agent is ready, reloads, lives and stops, and its commands are not'), async (t) => {
   const cluster = await Cluster.open(t)
   const socket = path.join(cluster.directory, 'notify')
   const told = notifySocket(t, socket)

@@ -4,6 +4,7 @@ import * as fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { Random } from '#src/core/lib/random.js'
+import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
 import { BareHosts } from '../testing/bare-hosts.ts'
 import { Cluster, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
 
@@ -86,7 +87,7 @@ test('several sources', async (t) => {
 
   const first = Number(process.env['TEST_SEED'] ?? 0)
   for (let seed = first; seed < first + SEEDS; seed++)
-    await t.test(`each way ends as one send for each source does, with the seed ${seed}`, async () => {
+    await t.test(variationIf(seed > first, `each way ends as one send for each source does, with the seed ${seed}`), async () => {
       const random = new Random(`several ${seed}`)
       const parents = ['one', 'two'].map((name) => path.join(cluster.directory, `sources-${seed}`, name))
       for (const parent of parents) write(path.join(parent, 'unnamed'), 'never sent')
@@ -150,12 +151,12 @@ test('several sources', async (t) => {
     },
   )
 
-  await t.test('a release of them has a folder like that of a single file, whatever directory they lie in', async () => {
+  await t.test(variation('a release of them has a folder like that of a single file, whatever directory they lie in'), async () => {
     assert.equal((await ways['agent']!.send(conf, jar, '--dest', 'app', '--release')).code, 0)
     assert.deepEqual([modeOf('app/current'), fs.readFileSync(member.received('app/current/app.jar'), 'utf8')], [0o755, 'jar 1'])
   })
 
-  await t.test('a dry run does not foresee that their destination is opened', async () => {
+  await t.test(variation('a dry run does not foresee that their destination is opened'), async () => {
     const site = path.dirname(await cluster.file('closed/index', Buffer.from('index')))
     fs.chmodSync(site, 0o700)
     await sendAlone(site, 'closed', {})
@@ -181,7 +182,7 @@ test('several sources', async (t) => {
     }
   })
 
-  await t.test('they go beside releases without --force, unless one of them would need it alone', async () => {
+  await t.test(variation('they go beside releases without --force, unless one of them would need it alone'), async () => {
     const [app, releases] = ['app', 'releases'].map((name) => path.join(open, name)) as [string, string]
     for (const directory of [app, releases]) write(path.join(directory, 'index'), 'index')
     for (const way of [ways['agent']!, ways['direct']!]) {
@@ -214,7 +215,7 @@ test('several sources', async (t) => {
     assert.equal(fs.readFileSync(member.received('linked/real.conf'), 'utf8'), 'conf')
   })
 
-  await t.test('a standing order replaces an older one in the same directory only if it has all of its names', async () => {
+  await t.test(variation('a standing order replaces an older one in the same directory only if it has all of its names'), async () => {
     const stand = async (...names: string[]): Promise<string> => {
       const sources = names.map((name) => path.join(open, name))
       for (const source of sources) write(source, 'text')
@@ -232,7 +233,7 @@ test('several sources', async (t) => {
     assert.ok(await stands(other))
   })
 
-  await t.test('a watch follows a link among them, and members keep a source that goes missing', async (inner) => {
+  await t.test(variation('a watch follows a link among them, and members keep a source that goes missing'), async (inner) => {
     const watch = sender.startCli('send', conf, jar, '--to', 'member', '--dest', 'watched/', '--watch', '--pause', '100ms')
     inner.after(() => watch.kill('SIGKILL'))
     const got = member.received('watched/app.jar')

@@ -6,6 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { CERTIFICATE } from '#src/agent/transfer/sources/testing/certificate.js'
 import { ProxyServer } from '#src/agent/transfer/sources/testing/proxy-server.js'
 import { answer, serve, UnrulyServer } from '#src/agent/transfer/sources/testing/unruly-server.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, nextAddress, sampleBytes } from '../testing/cluster.ts'
 
 const BYTES = sampleBytes('source', 300_000)
@@ -40,7 +41,7 @@ test('the proxy of the environment is used, and its password is in no log', asyn
   assert.ok(agent.logged('http_proxy').length > 0)
 })
 
-test('an authority that is missing is named, and ca-file adds it', async (t) => {
+test(variation('an authority that is missing is named, and ca-file adds it'), async (t) => {
   const cluster = await Cluster.open(t)
   const server = await sourceFor(t, 'https')
   const url = server.url('/app.bin').href
@@ -55,7 +56,7 @@ test('an authority that is missing is named, and ca-file adds it', async (t) => 
   await assert.rejects(cluster.start('c', { flags: ['--ca-file', path.join(cluster.directory, 'missing.pem')] }), /ca-file.*missing\.pem/s)
 })
 
-test('an answer that makes no sense fails its order, and the agent goes on', async (t) => {
+test(variation('an answer that makes no sense fails its order, and the agent goes on'), async (t) => {
   const cluster = await Cluster.open(t)
   const server = await sourceFor(t, 'http')
   const agent = await cluster.start('s', { flags: ['--source-retries', '0'] })

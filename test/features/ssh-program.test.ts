@@ -12,6 +12,7 @@ import { after, test, type TestContext } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { fail } from '#src/agent/base/errors.js'
 import { ManualClock } from '#src/agent/base/testing/manual-clock.js'
+import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
 import { RemoteShell } from '#src/ssh/shared/remote-shell.js'
 import { targetsOf } from '#src/ssh/shared/host-list.js'
 import { CacheScripts, EXIT } from '#src/ssh/operator/program/cache-scripts.js'
@@ -91,7 +92,7 @@ test('hosts without Node get one copy, pass it on, keep it, and replace a damage
   assert.equal(await sentTo(t, hosts, ['a']), 1)
 })
 
-test("a host's own Node runs the app, and hooks get the login's environment", USUAL, async (t) => {
+test(variation("a host's own Node runs the app, and hooks get the login's environment"), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   hosts.add('a', { tools: ['node'], login: "umask 027; export NODE_OPTIONS='--require ./missing.js'" })
   await hosts.deliver(MAIN, ['a'], '--then', 'echo $(umask) $NODE_OPTIONS $LOGIN_NODE_OPTIONS >"$HOME/seen"')
@@ -105,7 +106,7 @@ test("a host's own Node runs the app, and hooks get the login's environment", US
   assert.ok(existsSync(page))
 })
 
-test("a host's own Polycast is taken if it has this version", USUAL, async (t) => {
+test(variation("a host's own Polycast is taken if it has this version"), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   hosts.add('same', { ...WITH_NODE, fakes: { polycast: `exec node '${MAIN}' "$@"` } })
   hosts.add('other', { ...WITH_NODE, fakes: { polycast: `exec node '${MAIN}' "$1" 0.0.1 "$3"` } })
@@ -113,7 +114,7 @@ test("a host's own Polycast is taken if it has this version", USUAL, async (t) =
   assert.deepEqual([hosts.cached('same'), hosts.cached('other')], [[], ['app', 'version']])
 })
 
-test('hosts that share a home directory get one copy, and the last host to finish removes it', USUAL, async (t) => {
+test(variation('hosts that share a home directory get one copy, and the last host to finish removes it'), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const names = ['a', 'b', 'c'].map((name) => hosts.add(name, { ...WITH_NODE, fakes: { curl: 'exit 7' } }))
   const cacheFolder = path.join(hosts.folder, 'shared')
@@ -121,14 +122,14 @@ test('hosts that share a home directory get one copy, and the last host to finis
   assert.deepEqual(readdirSync(cacheFolder), [])
 })
 
-test('hosts whose downloads fail or are wrong get the program through ssh', USUAL, async (t) => {
+test(variation('hosts whose downloads fail or are wrong get the program through ssh'), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const names = ['exit 7', 'echo wrong', 'echo wrong'].map((curl, index) => hosts.add(`h${index}`, { ...WITH_NODE, fakes: { curl } }))
   assert.equal(await sentTo(t, hosts, names), 3)
   for (const name of names) assert.deepEqual(hosts.cached(name), ['app', 'version'])
 })
 
-test('when a cache folder is unusable, the reason is reported and the next folder is tried', USUAL, async (t) => {
+test(variation('when a cache folder is unusable, the reason is reported and the next folder is tried'), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const fakes = {
     full: { df: 'echo "disk 1000 999 1 99% /"' },
@@ -147,7 +148,7 @@ test('when a cache folder is unusable, the reason is reported and the next folde
   assert.equal(await sentTo(t, hosts, [hosts.add('homeless', { ...WITH_NODE, login: 'HOME=$HOME/missing' })]), 0)
 })
 
-test('a host that cannot run the program fails before anything is sent', USUAL, async (t) => {
+test(variation('a host that cannot run the program fails before anything is sent'), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const causes = {
     'it is FreeBSD on amd64': { uname: 'echo FreeBSD amd64' },
@@ -164,7 +165,7 @@ test('a host that cannot run the program fails before anything is sent', USUAL, 
   assert.deepEqual([errors, sent], [Object.keys(causes).map((cause, index) => `Polycast cannot run on h${index}: ${cause}.`), 0])
 })
 
-test('a 32-bit system on a 64-bit kernel lacks the loader, and is sent nothing', USUAL, async (t) => {
+test(variation('a 32-bit system on a 64-bit kernel lacks the loader, and is sent nothing'), USUAL, async (t) => {
   const hosts = new BareHosts(t)
   const [machine, loader] = process.arch === 'x64' ? ['aarch64', '/lib/ld-linux-aarch64.so.1'] : ['x86_64', '/lib64/ld-linux-x86-64.so.2']
   if (existsSync(loader)) return t.skip("NOT RUN: this machine has the other processor's loader")
@@ -182,7 +183,7 @@ test("a registry's package without the pinned hash is refused", USUAL, async (t)
   assert.match(errors.join(), /has no program for Linux on .* does not have the pinned hash/)
 })
 
-test('a Node that needs libatomic is not sent to a host without it, which gets the pinned one', USUAL, async (t) => {
+test(variation('a Node that needs libatomic is not sent to a host without it, which gets the pinned one'), USUAL, async (t) => {
   if (!needsOf(readFileSync(process.execPath)).needsLibatomic) return t.skip('NOT RUN: this Node does not need libatomic')
   const [hosts, { PATH }] = [new BareHosts(t), process.env]
   hosts.add('operator', { fakes: { npm: 'echo no registry >&2; exit 1' } })
@@ -193,7 +194,7 @@ test('a Node that needs libatomic is not sent to a host without it, which gets t
   assert.equal(sent, 0)
 })
 
-test('when starting the program hangs, the host fails after the time limit', USUAL, async (t) => {
+test(variation('when starting the program hangs, the host fails after the time limit'), USUAL, async (t) => {
   const [hosts, clock] = [new BareHosts(t), new ManualClock()]
   const starting = startAll(t, hosts, [hosts.add('a', { fakes: { polycast: ': >begun; read -r line' } })], {}, clock)
   await until('the start has begun', () => existsSync(hosts.at('a', 'begun')))
@@ -252,7 +253,7 @@ const TOOL_SETS: Record<string, BareHost> = {
 
 for (const [name, host] of Object.entries(TOOL_SETS))
   test(
-    `a host with ${name} receives a part through ssh and by download, and refuses one with a wrong hash`,
+    variationIf(host !== BARE, `a host with ${name} receives a part through ssh and by download, and refuses one with a wrong hash`),
     withTools(host.isBusyBox === true ? ['busybox'] : host.tools!),
     async (t) => {
       const { hosts, bring, download } = await hostAndServer(t, { ...host, login: 'export http_proxy=no://: ALL_PROXY=no://:' })
@@ -268,7 +269,7 @@ for (const [name, host] of Object.entries(TOOL_SETS))
     },
   )
 
-test('when ssh is slow and another host is faster, the transfer switches to that host', USUAL, async (t) => {
+test(variation('when ssh is slow and another host is faster, the transfer switches to that host'), USUAL, async (t) => {
   const { sources, place, bring } = await hostAndServer(t, BARE)
   const serve = t.mock.fn(() => Promise.resolve(place))
   t.mock.method(sources, 'hasFaster', () => true)
@@ -277,7 +278,7 @@ test('when ssh is slow and another host is faster, the transfer switches to that
 })
 
 for (const way of ['ssh', 'a download'])
-  test(`a lost connection during ${way} leaves no partial file`, USUAL, async (t) => {
+  test(variation(`a lost connection during ${way} leaves no partial file`), USUAL, async (t) => {
     // As under sshd, no signal reaches the shell: only its pipes close.
     const { hosts, shell, bring, download } = await hostAndServer(t, { tools: [...BARE.tools, 'setsid'], login: 'exec setsid -w sh' })
     const failing = assert.rejects(way === 'ssh' ? bring(PART, 20_000) : download('stalls'), { code: 'ssh-lost' })

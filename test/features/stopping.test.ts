@@ -5,6 +5,7 @@ import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { Status } from '#src/cli/up/status-report.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, freePort, nextAddress, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
 
 async function statusOf(...flags: string[]): Promise<Status & { code: CliResult['code'] }> {
@@ -82,7 +83,7 @@ test('a stopped member is named after a restart of the sender, is waited for on 
   )
 })
 
-test('a member in the background restarts, stays away once it is retired, and comes back by up', async (t) => {
+test(variation('a member in the background restarts, stays away once it is retired, and comes back by up'), async (t) => {
   const data: string[] = []
   t.after(() => data.forEach(killHolder))
   const cluster = await Cluster.open(t)
@@ -154,7 +155,7 @@ test('when a lock file is copied or stale, down does not signal the process that
   assert.deepEqual([agent.isRunning, other.signalCode], [true, null])
 })
 
-test('status, down and restart never mistake another agent for the one that was named', async (t) => {
+test(variation('status, down and restart never mistake another agent for the one that was named'), async (t) => {
   const cluster = await Cluster.open(t)
   const [n1, n2] = [await cluster.start('n1'), await cluster.start('n2')]
   const broken = await cluster.file('broken.yaml', Buffer.from('bind: ['))
@@ -168,7 +169,7 @@ test('status, down and restart never mistake another agent for the one that was 
   assert.deepEqual([n1.isRunning, n2.isRunning], [true, true])
 })
 
-test('restart and down stop a frozen agent cleanly, without killing it', async (t) => {
+test(variation('restart and down stop a frozen agent cleanly, without killing it'), async (t) => {
   const data: string[] = []
   t.after(() => data.forEach(killHolder))
   const cluster = await Cluster.open(t)

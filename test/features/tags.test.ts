@@ -2,11 +2,12 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 
 const tagsOf = async (agent: Agent, name: string): Promise<unknown> => (await agent.members()).find((member) => member.name === name)?.tags
 
-test('members know which version each other one runs, and that is no state of the users', async (t) => {
+test(variation('members know which version each other one runs, and that is no state of the users'), async (t) => {
   const cluster = await Cluster.open(t)
   const [a] = await cluster.startAll(['a', 'b'])
   const { version } = await a!.api<{ version: string }>('GET', '/v1/agent')

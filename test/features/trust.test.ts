@@ -21,6 +21,7 @@ import {
 } from '../testing/cluster.ts'
 import { problemsIn } from '../testing/doctor-problems.ts'
 import type { NewToken, Revoked, TokenList } from '#src/agent/security/trust/trust-api.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 /** The join token in a command's output. */
 function tokenOf(stdout: string): string {
@@ -129,7 +130,7 @@ test('a machine that is revoked in the middle of a delivery is out, and the othe
   await cluster.joined(secured.seed, n1, n2)
 })
 
-test('the authority is replaced during a delivery and while a machine is off, which comes back by itself', async (t) => {
+test(variation('the authority is replaced during a delivery and while a machine is off, which comes back by itself'), async (t) => {
   const cluster = await Cluster.open(t)
   const secured = await SecuredAgents.begin(cluster)
   // The first one is another seed.
@@ -156,7 +157,7 @@ test('the authority is replaced during a delivery and while a machine is off, wh
   for (const name of ['n1', 'n2']) assert.equal(receiptOf(sent, name).status, 'done')
 })
 
-test('machines that were all off for 200 days come back by themselves', async (t) => {
+test(variation('machines that were all off for 200 days come back by themselves'), async (t) => {
   const cluster = await Cluster.open(t)
   const secured = await SecuredAgents.begin(cluster)
   const n1 = await secured.add('n1')

@@ -9,6 +9,7 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { appFiles } from '../testing/app-builds.ts'
 import { Cluster, KIB, MIB, receiptOf, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -110,12 +111,12 @@ test('updates of files', async (t) => {
     assert.ok(readFileSync(b.received('mixed')).equals(version(4)))
   })
 
-  await t.test('a file under the name of its new version comes from the one beside it', async () => {
+  await t.test(variation('a file under the name of its new version comes from the one beside it'), async () => {
     await send('shop-1.9.war', table('war', 1))
     assertDifference(await send('shop-1.10.war', table('war', 2)), members, 'shop-1.10.war', table('war', 2))
   })
 
-  await t.test("in a release, renamed files and many small ones come from the last release's files", async () => {
+  await t.test(variation("in a release, renamed files and many small ones come from the last release's files"), async () => {
     const release = async (build: number): Promise<DeliveryInfo> => {
       rmSync(path.join(cluster.directory, 'site'), { recursive: true, force: true })
       await cluster.file(`site/main.${build}f3a9c1e.js`, table('script', build))
@@ -126,7 +127,7 @@ test('updates of files', async (t) => {
     assertDifference(await release(2), members, 'site/current/main.2f3a9c1e.js', table('script', 2))
   })
 
-  await t.test('a directory with one edited file gets the other files from the difference', async () => {
+  await t.test(variation('a directory with one edited file gets the other files from the difference'), async () => {
     const tree = async (version: number): Promise<DeliveryInfo> => {
       for (const name of ['first', 'second']) await cluster.file(`tree/${name}`, table(name, version, 1536 * KIB))
       const delivery = await order(path.join(cluster.directory, 'tree'), 'tree', { selector: 'name=a' })
@@ -140,7 +141,7 @@ test('updates of files', async (t) => {
     for (const name of ['first', 'second']) assert.ok(readFileSync(a.received(`tree/${name}`)).equals(table(name, 2, 1536 * KIB)))
   })
 
-  await t.test('a member that had the new version elsewhere, and has lost it, gets a difference', async () => {
+  await t.test(variation('a member that had the new version elsewhere, and has lost it, gets a difference'), async () => {
     const [only, lost] = [{ selector: 'name=a' }, (version: number): Buffer => table('lost', version, 1280 * KIB)]
     await send('kept', lost(1), only)
     const { source } = await send('lost', lost(2), only)
@@ -148,14 +149,14 @@ test('updates of files', async (t) => {
     assertDifference(await order(source, 'kept', only), [a], 'kept', lost(2))
   })
 
-  await t.test('a difference that would save nothing is given up, and the receipt says so', async () => {
+  await t.test(variation('a difference that would save nothing is given up, and the receipt says so'), async () => {
     await send('packed', table('packed', 1), { selector: 'name=a' })
     const { status, noDifference } = receiptOf(await send('packed', table('repacked', 1), { selector: 'name=a' }), 'a')
     assert.deepEqual([status, noDifference], ['done', 'given-up'])
     assert.ok(readFileSync(a.received('packed')).equals(table('repacked', 1)))
   })
 
-  await t.test('the next version at a URL comes as a difference', async () => {
+  await t.test(variation('the next version at a URL comes as a difference'), async () => {
     let version = 1
     const server = createServer((_, response) => response.end(table('url', version))).listen(0, '127.0.0.1')
     t.after(() => server.close())
@@ -166,7 +167,7 @@ test('updates of files', async (t) => {
     assertDifference(await order(url, 'prices'), members, 'prices', table('url', 2))
   })
 
-  await t.test('with --differences off, an update travels as chunks', async () => {
+  await t.test(variation('with --differences off, an update travels as chunks'), async () => {
     await send('plain', table('plain', 1))
     const { code, stdout } = await seed.cli(
       'send',
@@ -181,7 +182,7 @@ test('updates of files', async (t) => {
     assert.deepEqual([code, /512 KiB received/.test(stdout), /difference/.test(stdout)], [0, true, false], stdout)
   })
 
-  await t.test('at a limited rate a difference needs no flag, unless the versions are unlike', async () => {
+  await t.test(variation('at a limited rate a difference needs no flag, unless the versions are unlike'), async () => {
     const slow = { selector: 'name=b', differences: 'auto', rateBytesPerSec: 700_000 }
     await send('slow', table('slow', 1), { selector: 'name=b' })
     assertDifference(await send('slow', table('slow', 2), slow), [b], 'slow', table('slow', 2))
@@ -189,7 +190,7 @@ test('updates of files', async (t) => {
     assert.deepEqual([status, noDifference, receivedBytes], ['done', 'unlike', 512 * KIB])
   })
 
-  await t.test('when the kept versions are lost, an update says why it has no difference', async () => {
+  await t.test(variation('when the kept versions are lost, an update says why it has no difference'), async () => {
     await send('collected', table('collected', 1, 1280 * KIB), { selector: 'name=a' })
     const source = await cluster.file('source', table('collected', 2, 1280 * KIB))
     rmSync(path.join(seed.dataDirectory, 'kept-versions'), { recursive: true })

@@ -5,6 +5,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import type { TestContext } from 'node:test'
 import type { DeliveryEvent } from '#src/agent/deliveries/orders/delivery-info.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import {
   Cluster,
   freePort,
@@ -69,7 +70,7 @@ test('send --watch', { concurrency: true }, async (t) => {
   const [sender, member] = (await cluster.startAll(['s', 'n1'])) as [Agent, Agent]
   const at = (name: string): string => path.join(cluster.directory, name)
 
-  await t.test('delivers at once and after each change, with the other flags; Ctrl-C ends it', async (t) => {
+  await t.test(variation('delivers at once and after each change, with the other flags; Ctrl-C ends it'), async (t) => {
     write(at('site/a'), '0')
     const cli = startWatch(t, sender, at('site'), '--to', 'all', '--no-here', '--dest', 'www/site', '--mkdir', '--mode', '0640', '--json')
     await has(member, 'www/site/a', '0')
@@ -91,7 +92,7 @@ test('send --watch', { concurrency: true }, async (t) => {
   })
 
   await t.test(
-    'a change during a delivery gets the next one, never a second at the same time; Ctrl-C cancels the one that runs',
+    variation('a change during a delivery gets the next one, never a second at the same time; Ctrl-C cancels the one that runs'),
     async (t) => {
       write(at('slow/big'), sampleBytes('big', MIB))
       const cli = startWatch(t, sender, at('slow'), '--to', 'all', '--json')
@@ -187,7 +188,7 @@ test('send --watch', { concurrency: true }, async (t) => {
     assert.match(await interrupt(cli), /big is open for writing/)
   })
 
-  await t.test('usage errors end it, and so do a source and an agent that were never there', async () => {
+  await t.test(variation('usage errors end it, and so do a source and an agent that were never there'), async () => {
     const file = await cluster.file('plain', Buffer.from('one'))
     const cases: [args: string[], code: number, message: RegExp][] = [
       [[`http://${sender.http}/x`, '--watch'], 2, /a URL or a content id cannot be watched/],
@@ -210,7 +211,7 @@ test('send --watch', { concurrency: true }, async (t) => {
   })
 
   await Promise.all([retrying, restless])
-  await t.test('a change while the agent is away is delivered when it is back', async (t) => {
+  await t.test(variation('a change while the agent is away is delivered when it is back'), async (t) => {
     write(at('notes'), 'one')
     const cli = startWatch(t, sender, at('notes'), '--to', 'all', '--json')
     await ended(cli, 1)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { parse } from 'yaml'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { runProgram } from '../../tools/packaging/run-program.ts'
@@ -61,7 +62,7 @@ test('the manifests follow the schemas of the Kubernetes API, whatever is set', 
   }
 })
 
-test('a real API server takes the chart, its upgrades and the plain manifests, and admits their pods', WITH_HELM, async (t) => {
+test(variation('a real API server takes the chart, its upgrades and the plain manifests, and admits their pods'), WITH_HELM, async (t) => {
   const server = await ApiServer.open(t)
   if (server === undefined) return
   const plain = ['polycast', 'undo'].flatMap((name) => manifestsIn(readFileSync(path.join(CHART, `../../kubernetes/${name}.yaml`), 'utf8')))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { BareHosts } from '../testing/bare-hosts.ts'
 import { MAIN } from '../testing/cluster.ts'
@@ -16,16 +17,20 @@ const ON_LINUX = { skip: process.platform !== 'linux' && 'NOT RUN: executables a
 const built = new BuiltPackages()
 after(() => built.remove())
 
-test('over ssh, a host without Node gets the executable, also by --ssh-program, and one with Node only the app', ON_LINUX, async (t) => {
-  const [hosts, { file }] = [new BareHosts(t), await built.executable(VERSION)]
-  // These hosts have no gzip, so the test spends no time on compressing the executable.
-  await hosts.deliver(file, [hosts.add('bare', { tools: ['sha256sum'] }), hosts.add('node', { tools: ['node'] })])
-  await hosts.deliver(MAIN, [hosts.add('given', { tools: ['sha256sum'] })], '--ssh-program', file)
-  assert.deepEqual(
-    ['bare', 'node', 'given'].map((name) => hosts.cached(name).join()),
-    ['polycast,version', 'app,version', 'polycast,version'],
-  )
-})
+test(
+  variation('over ssh, a host without Node gets the executable, also by --ssh-program, and one with Node only the app'),
+  ON_LINUX,
+  async (t) => {
+    const [hosts, { file }] = [new BareHosts(t), await built.executable(VERSION)]
+    // These hosts have no gzip, so the test spends no time on compressing the executable.
+    await hosts.deliver(file, [hosts.add('bare', { tools: ['sha256sum'] }), hosts.add('node', { tools: ['node'] })])
+    await hosts.deliver(MAIN, [hosts.add('given', { tools: ['sha256sum'] })], '--ssh-program', file)
+    assert.deepEqual(
+      ['bare', 'node', 'given'].map((name) => hosts.cached(name).join()),
+      ['polycast,version', 'app,version', 'polycast,version'],
+    )
+  },
+)
 
 test('polycast up on an empty Debian: for a user, and as a service that replaces no file', ON_DEBIAN, async (t) => {
   await built.executable(VERSION)

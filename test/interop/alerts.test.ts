@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster } from '../testing/cluster.ts'
 import { promtool, RULES_FILE, rules, WITH_PROMETHEUS } from '../testing/prometheus.ts'
 
@@ -160,7 +161,7 @@ test('promtool accepts the rules', WITH_PROMETHEUS, () => {
   assert.match(promtool(['check', 'rules', '--lint-fatal', RULES_FILE]), /SUCCESS/)
 })
 
-test('each alert fires alone and once for its fault, and stays quiet for a near miss', WITH_PROMETHEUS, async (t) => {
+test(variation('each alert fires alone and once for its fault, and stays quiet for a near miss'), WITH_PROMETHEUS, async (t) => {
   await runTests(
     t,
     Object.entries(CASES).flatMap(([name, [fires, staysQuiet]]) => [
@@ -170,7 +171,7 @@ test('each alert fires alone and once for its fault, and stays quiet for a near 
   )
 })
 
-test('1,000 agents with one error are one alert, and an alert names its agents', WITH_PROMETHEUS, async (t) => {
+test(variation('1,000 agents with one error are one alert, and an alert names its agents'), WITH_PROMETHEUS, async (t) => {
   const named = (alertname: string, series: Series, labels: object, summary: string, nodes: string): object => {
     const annotations = { summary, nodes, runbook: `docs/operating/alerts.md#${alertname.toLowerCase()}` }
     const alert = { exp_labels: { job: 'polycast', severity: 'warning', ...labels }, exp_annotations: annotations }

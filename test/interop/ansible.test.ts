@@ -8,6 +8,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { MAIN, watchCli } from '../testing/cluster.ts'
 import { needs, pathOf } from '../testing/shell.ts'
@@ -86,7 +87,7 @@ c ansible_user=bob ansible_ssh_args='-o User=early -p2203' ansible_ssh_extra_arg
 }
 
 for (const [title, sample] of Object.entries(SAMPLES))
-  test(`the logins are those of Ansible: ${title}`, WITH_ANSIBLE, async (t) => {
+  test(variationIf(!title.startsWith('ansible.cfg'), `the logins are those of Ansible: ${title}`), WITH_ANSIBLE, async (t) => {
     const { files, before = ':', inventory = 'hosts', forms = [inventory], patterns } = sample
     const run = await shellIn(t, files)
     await run(before)
@@ -100,7 +101,7 @@ for (const [title, sample] of Object.entries(SAMPLES))
     }
   })
 
-test('--ssh-command wins over ansible.cfg and over a jump host, also in the locale C', WITH_ANSIBLE, async (t) => {
+test(variation('--ssh-command wins over ansible.cfg and over a jump host, also in the locale C'), WITH_ANSIBLE, async (t) => {
   const run = await shellIn(t, { hosts: "a ansible_ssh_common_args='-J gate'\n", 'ansible.cfg': '[defaults]\nremote_user = ann\n' })
   const { logins, output } = await run("LC_ALL=C send --ssh hosts --ssh-command 'ssh -l bob -J other'")
   assert.deepEqual(logins, ['user bob hostname a port 22 proxyjump other'], output)

@@ -10,6 +10,7 @@ import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { WebSocket } from 'ws'
 import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { openBrowser } from './testing/chromium.ts'
 import { Cluster, MIB, until, type Agent } from '../testing/cluster.ts'
 import { needs, startShell } from '../testing/shell.ts'
@@ -99,35 +100,38 @@ test('an agent with an address for players and browsers', async (all) => {
     await allAreShown()
   })
 
-  await all.test('Chromium plays HLS in a bare element and by hls.js, and TS by mpegts.js', needs('chromium', 'ffmpeg'), async (t) => {
-    const video = makeVideo(cluster.directory, 20)
-    const tab = await (await openBrowser(t)).newPage()
-    await tab.goto(origin)
-    for (const script of ['hls.js', 'mpegts.js']) await tab.addScriptTag({ path: createRequire(import.meta.url).resolve(script) })
-    await tab.evaluate(
-      `document.body.innerHTML = ['bare', 'listed', 'scripted'].map((id) => '<video muted autoplay id=' + id + '></video>').join('')`,
-    )
-    const address = `http://${play}/live/cam1`
-    const list = async (): Promise<string> => (await fetch(`${address}.m3u8`)).text()
-    const plays = (id: string): Promise<unknown> =>
-      until(`the ${id} one plays`, async () => {
-        assert.equal(await tab.evaluate(`${id}.error?.message ?? window.fatal`), undefined)
-        return (await tab.evaluate<number>(`${id}.getVideoPlaybackQuality().totalVideoFrames`)) > 75
-      })
+  await all.test(
+    variation('Chromium plays HLS in a bare element and by hls.js, and TS by mpegts.js'),
+    needs('chromium', 'ffmpeg'),
+    async (t) => {
+      const video = makeVideo(cluster.directory, 20)
+      const tab = await (await openBrowser(t)).newPage()
+      await tab.goto(origin)
+      for (const script of ['hls.js', 'mpegts.js']) await tab.addScriptTag({ path: createRequire(import.meta.url).resolve(script) })
+      await tab.evaluate(
+        `document.body.innerHTML = ['bare', 'listed', 'scripted'].map((id) => '<video muted autoplay id=' + id + '></video>').join('')`,
+      )
+      const address = `http://${play}/live/cam1`
+      const list = async (): Promise<string> => (await fetch(`${address}.m3u8`)).text()
+      const plays = (id: string): Promise<unknown> =>
+        until(`the ${id} one plays`, async () => {
+          assert.equal(await tab.evaluate(`${id}.error?.message ?? window.fatal`), undefined)
+          return (await tab.evaluate<number>(`${id}.getVideoPlaybackQuality().totalVideoFrames`)) > 75
+        })
 
-    // Chromium's own player gives up on a live list when the machine stalls, so it gets a list that has ended.
-    const source = request(`http://${a.http}/v1/streams/cam1`, { method: 'PUT' }, (response) => response.resume())
-    source.write(readFileSync(video))
-    await until('it has segments', async () => (await list()).includes('#EXTINF'))
-    source.end()
-    await until('it has ended', async () => (await list()).includes('#EXT-X-ENDLIST'))
-    await tab.evaluate(`bare.src = '${address}.m3u8'`)
-    await plays('bare')
+      // Chromium's own player gives up on a live list when the machine stalls, so it gets a list that has ended.
+      const source = request(`http://${a.http}/v1/streams/cam1`, { method: 'PUT' }, (response) => response.resume())
+      source.write(readFileSync(video))
+      await until('it has segments', async () => (await list()).includes('#EXTINF'))
+      source.end()
+      await until('it has ended', async () => (await list()).includes('#EXT-X-ENDLIST'))
+      await tab.evaluate(`bare.src = '${address}.m3u8'`)
+      await plays('bare')
 
-    startShell(t, a, sendForEver(video, 'cam1'))
-    await until('it is listed', async () => (await (await fetch(`http://${play}/live/channels.m3u`)).text()).includes(`${address}.ts`))
-    await until('it has new segments', async () => /cam1~2\d\.ts|MEDIA-SEQUENCE:[3-9]\d/.test(await list()))
-    await tab.evaluate(`
+      startShell(t, a, sendForEver(video, 'cam1'))
+      await until('it is listed', async () => (await (await fetch(`http://${play}/live/channels.m3u`)).text()).includes(`${address}.ts`))
+      await until('it has new segments', async () => /cam1~2\d\.ts|MEDIA-SEQUENCE:[3-9]\d/.test(await list()))
+      await tab.evaluate(`
       const hls = new Hls()
       hls.on(Hls.Events.ERROR, (_, { fatal, details }) => fatal && (window.fatal = details))
       hls.loadSource('${address}.m3u8')
@@ -135,29 +139,33 @@ test('an agent with an address for players and browsers', async (all) => {
       const player = mpegts.createPlayer({ type: 'mpegts', isLive: true, url: '${address}.ts' }, { enableStashBuffer: false })
       player.attachMediaElement(scripted)
       player.load()`)
-    for (const id of ['listed', 'scripted']) await plays(id)
-    t.diagnostic(`mpegts.js is ${await tab.evaluate<number>('scripted.buffered.end(0) - scripted.currentTime')} s behind its agent`)
-  })
+      for (const id of ['listed', 'scripted']) await plays(id)
+      t.diagnostic(`mpegts.js is ${await tab.evaluate<number>('scripted.buffered.end(0) - scripted.currentTime')} s behind its agent`)
+    },
+  )
 
-  await all.test('1,000 WebSockets, of which 10 never read: the others get all, and the agent keeps nothing for the 10', async (t) => {
-    let received = 0
-    const open = async (topic: string): Promise<WebSocket> => {
-      const socket = new WebSocket(`ws://${play}/v1/topics/${topic}`).on('error', () => undefined)
-      t.after(() => socket.terminate())
-      await once(socket, 'message')
-      return socket.on('message', () => received++)
-    }
-    for (let group = 0; group < 10; group++) {
-      await Promise.all(Array.from({ length: 99 }, () => open('news/all')))
-      ;(await open('news/all?also=news/bulk')).pause()
-    }
-    for (let round = 0; round < 100; round++) await publish(b, 'news/bulk', 'x'.repeat(MIB / 4))
-    const handed = await b.metric('polycast_topic_delivered_messages_total')
-    for (let round = 0; round < 20; round++)
-      await Promise.all([publish(b, 'news/bulk', 'x'.repeat(MIB / 4)), publish(a, 'news/all', 'hello')])
-    await until('all others have all', () => received === 990 * 20)
-    assert.equal((await b.metric('polycast_topic_delivered_messages_total')) - handed, 990 * 20)
-  })
+  await all.test(
+    variation('1,000 WebSockets, of which 10 never read: the others get all, and the agent keeps nothing for the 10'),
+    async (t) => {
+      let received = 0
+      const open = async (topic: string): Promise<WebSocket> => {
+        const socket = new WebSocket(`ws://${play}/v1/topics/${topic}`).on('error', () => undefined)
+        t.after(() => socket.terminate())
+        await once(socket, 'message')
+        return socket.on('message', () => received++)
+      }
+      for (let group = 0; group < 10; group++) {
+        await Promise.all(Array.from({ length: 99 }, () => open('news/all')))
+        ;(await open('news/all?also=news/bulk')).pause()
+      }
+      for (let round = 0; round < 100; round++) await publish(b, 'news/bulk', 'x'.repeat(MIB / 4))
+      const handed = await b.metric('polycast_topic_delivered_messages_total')
+      for (let round = 0; round < 20; round++)
+        await Promise.all([publish(b, 'news/bulk', 'x'.repeat(MIB / 4)), publish(a, 'news/all', 'hello')])
+      await until('all others have all', () => received === 990 * 20)
+      assert.equal((await b.metric('polycast_topic_delivered_messages_total')) - handed, 990 * 20)
+    },
+  )
 
   await all.test('subscribers that have gone are forgotten', () =>
     until('none is left', async () => (await b.metric('polycast_topic_subscribers')) === 0),

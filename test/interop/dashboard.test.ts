@@ -15,6 +15,7 @@ import { Cluster, KIB, MAIN, MIB, sampleBytes, until, type Agent } from '../test
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { needs } from '../testing/shell.ts'
 import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 const PAGE_FILES = ['/', '/dashboard/page.js', '/dashboard/page.css', '/dashboard/icon.svg']
 const MARKUP = '<img src=x onerror=alert(1)><b>'
@@ -221,66 +222,70 @@ test('the dashboard', async (all) => {
     },
   )
 
-  await all.test('with 1,000 nodes the failures are seen without scrolling, on a laptop and on a phone', withBrowser, async (t) => {
-    const nameOf = (index: number): string => (index === 9 ? MARKUP : index === 1 ? '__proto__' : `web${index + 1}`)
-    const simulated = new SimulatedCluster({ clock: systemClock, nodeCount: 1000, durationMs: 3_600_000, elapsedMs: 1_800_000, nameOf })
-    const server = await simulated.serve()
-    t.after(() => server.close())
-    const page = await openPage(t, browser, `127.0.0.1:${server.port}`)
-    await shows(panel(page, 'Failures'), /11 failed.*8 nodes no-space.*3 nodes dest-not-writable/)
-    assert.equal(await page.locator('[role=option]').count(), 1000)
-    for (const viewport of [
-      { width: 360, height: 640 },
-      { width: 1280, height: 720 },
-    ]) {
-      await page.setViewportSize(viewport)
-      const { y, height } = (await panel(page, 'Failures').boundingBox())!
-      assert.ok(y + height <= viewport.height, `the failures end at ${y + height} of ${viewport.height}`)
-      assert.equal(await page.evaluate('document.documentElement.scrollWidth'), viewport.width)
-    }
-    await shows(panel(page, 'Silent nodes'), /web603 down for \d/)
+  await all.test(
+    variation('with 1,000 nodes the failures are seen without scrolling, on a laptop and on a phone'),
+    withBrowser,
+    async (t) => {
+      const nameOf = (index: number): string => (index === 9 ? MARKUP : index === 1 ? '__proto__' : `web${index + 1}`)
+      const simulated = new SimulatedCluster({ clock: systemClock, nodeCount: 1000, durationMs: 3_600_000, elapsedMs: 1_800_000, nameOf })
+      const server = await simulated.serve()
+      t.after(() => server.close())
+      const page = await openPage(t, browser, `127.0.0.1:${server.port}`)
+      await shows(panel(page, 'Failures'), /11 failed.*8 nodes no-space.*3 nodes dest-not-writable/)
+      assert.equal(await page.locator('[role=option]').count(), 1000)
+      for (const viewport of [
+        { width: 360, height: 640 },
+        { width: 1280, height: 720 },
+      ]) {
+        await page.setViewportSize(viewport)
+        const { y, height } = (await panel(page, 'Failures').boundingBox())!
+        assert.ok(y + height <= viewport.height, `the failures end at ${y + height} of ${viewport.height}`)
+        assert.equal(await page.evaluate('document.documentElement.scrollWidth'), viewport.width)
+      }
+      await shows(panel(page, 'Silent nodes'), /web603 down for \d/)
 
-    await t.test('it follows the dark mode of the system', async () => {
-      const background = (): Promise<string> => page.evaluate('getComputedStyle(document.body).backgroundColor')
-      assert.match(await background(), /^rgb\(2\d\d,/)
-      await page.emulateMedia({ colorScheme: 'dark' })
-      assert.match(await background(), /^rgb\(\d\d,/)
-    })
+      await t.test('it follows the dark mode of the system', async () => {
+        const background = (): Promise<string> => page.evaluate('getComputedStyle(document.body).backgroundColor')
+        assert.match(await background(), /^rgb\(2\d\d,/)
+        await page.emulateMedia({ colorScheme: 'dark' })
+        assert.match(await background(), /^rgb\(\d\d,/)
+      })
 
-    await t.test('a hidden tab makes no requests, and a page from another version reloads itself', async () => {
-      const setHidden = (isHidden: boolean): Promise<unknown> =>
-        page.evaluate(`{
+      await t.test('a hidden tab makes no requests, and a page from another version reloads itself', async () => {
+        const setHidden = (isHidden: boolean): Promise<unknown> =>
+          page.evaluate(`{
           Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true })
           document.dispatchEvent(new Event('visibilitychange'))
         }`)
-      await setHidden(true)
-      await page.evaluate('window.asked = 0; window.fetchBefore = fetch; window.fetch = (...all) => (asked++, fetchBefore(...all)); 0')
-      await page.waitForTimeout(2500)
-      assert.equal(await page.evaluate('asked'), 0)
-      simulated.agent = { ...simulated.agent, version: '9.9.9' }
-      await Promise.all([page.waitForEvent('load'), setHidden(false)])
-      await shows(page.locator('header'), 'version 9.9.9')
-    })
+        await setHidden(true)
+        await page.evaluate('window.asked = 0; window.fetchBefore = fetch; window.fetch = (...all) => (asked++, fetchBefore(...all)); 0')
+        await page.waitForTimeout(2500)
+        assert.equal(await page.evaluate('asked'), 0)
+        simulated.agent = { ...simulated.agent, version: '9.9.9' }
+        await Promise.all([page.waitForEvent('load'), setHidden(false)])
+        await shows(page.locator('header'), 'version 9.9.9')
+      })
 
-    await t.test('the keyboard reaches every node', async () => {
-      const press = async (key: string, node: string): Promise<void> => {
-        await page.keyboard.press(key)
-        await shows(page.locator('.node h2 bdi'), new RegExp(`^${node.replaceAll(/[()]/g, '\\$&')}$`))
-      }
-      await page.keyboard.press('/')
-      await page.keyboard.press('Tab')
-      await press('ArrowRight', 'web1')
-      await press('ArrowRight', 'web5')
-      await press('End', 'web1000')
-      await press('n', 'web305')
-      await page.keyboard.press('/')
-      await press('<', MARKUP)
-      await page.keyboard.press('Escape')
-      await panel(page, 'Chosen node').waitFor({ state: 'detached' })
-      assert.equal(await page.locator('img').count(), 1)
-      await page.keyboard.press('Tab')
-      await page.keyboard.press('j')
-      await shows(panel(page, 'Delivery'), /geoip.mmdb.*1,000 of 1,000 have it/)
-    })
-  })
+      await t.test('the keyboard reaches every node', async () => {
+        const press = async (key: string, node: string): Promise<void> => {
+          await page.keyboard.press(key)
+          await shows(page.locator('.node h2 bdi'), new RegExp(`^${node.replaceAll(/[()]/g, '\\$&')}$`))
+        }
+        await page.keyboard.press('/')
+        await page.keyboard.press('Tab')
+        await press('ArrowRight', 'web1')
+        await press('ArrowRight', 'web5')
+        await press('End', 'web1000')
+        await press('n', 'web305')
+        await page.keyboard.press('/')
+        await press('<', MARKUP)
+        await page.keyboard.press('Escape')
+        await panel(page, 'Chosen node').waitFor({ state: 'detached' })
+        assert.equal(await page.locator('img').count(), 1)
+        await page.keyboard.press('Tab')
+        await page.keyboard.press('j')
+        await shows(panel(page, 'Delivery'), /geoip.mmdb.*1,000 of 1,000 have it/)
+      })
+    },
+  )
 })

@@ -11,6 +11,7 @@ import { FtpServer } from '#src/agent/transfer/sources/ftp/testing/ftp-server.js
 import { CERTIFICATE, PRIVATE_KEY } from '#src/agent/transfer/sources/testing/certificate.js'
 import { createFtpSource } from '#src/agent/transfer/sources/ftp/ftp-source.js'
 import { readAll } from '#src/agent/transfer/sources/testing/source-conformance.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
@@ -108,7 +109,7 @@ test('vsftpd gives files in clear text and with TLS', { skip: VSFTPD === undefin
   })
 })
 
-test('when the seed is lost, the next one logs in and reads only what the receivers lack', async (t) => {
+test(variation('when the seed is lost, the next one logs in and reads only what the receivers lack'), async (t) => {
   const [cluster, server] = await Promise.all([Cluster.open(t), FtpServer.start()])
   t.after(() => server.close())
   const bytes = sampleBytes('resumed', 20 * MIB)

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { LOG_CODES, type LogCodeRow } from '#src/agent/base/log-code-table.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { METRIC_NAMES, metricRow } from '#src/agent/base/monitoring/metrics.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { askMirror, get } from '../testing/mirror-client.ts'
 import { DASHBOARD_FILE, Prometheus, promtool, rules, WITH_PROMETHEUS, type Sample } from '../testing/prometheus.ts'
@@ -89,7 +90,7 @@ test('the dashboard takes its data source from a variable, and stays small with 
     assert.doesNotMatch(text, /errors_total|polycast_receipts_total(?!.*result="done")/)
 })
 
-test('Prometheus and three agents', WITH_PROMETHEUS, async (all) => {
+test(variation('Prometheus and three agents'), WITH_PROMETHEUS, async (all) => {
   const cluster = await Cluster.open(all)
   const registry = await MockRegistry.start(all)
   const secured = new SecuredCluster(cluster)

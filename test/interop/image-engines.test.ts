@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { MAIN, until } from '../testing/cluster.ts'
 import { EngineHost } from '../testing/engine-host.ts'
 
@@ -83,7 +84,7 @@ const FORMS: Readonly<Record<string, string>> = {
   'an imported file with the plugin': 'version = 2\nimports = ["/etc/containerd/more.toml"]\n',
 }
 
-test('containerd asks the mirror after setup, whatever form its configuration has', async (t) => {
+test(variation('containerd asks the mirror after setup, whatever form its configuration has'), async (t) => {
   const host = await EngineHost.open(t, 'containerd')
   if (host === undefined) return
   await writeFile(host.at('/etc/containerd/more.toml'), 'version = 2\n[plugins."io.containerd.grpc.v1.cri"]\n  enable_selinux = false\n')

@@ -5,6 +5,7 @@ import { appendFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promise
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { ImageList } from '#src/agent/images/distribution/image-schemas.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { KIB, MIB, sampleBytes, sha256, until } from '../testing/cluster.ts'
 import type { Login } from '../testing/engine-host.ts'
 import { ARCHITECTURE, ImageLayout, OCI, type Descriptor } from './testing/image-layout.ts'
@@ -122,13 +123,13 @@ test('containerd, docker and podman with an agent', async (t) => {
     await pullEverywhere(machine, ':latest', latest)
   })
 
-  await t.test('layers by docker, podman, gzip, --rsyncable, zstd, plain tar, eStargz, and an empty one', async (part) => {
+  await t.test(variation('layers by docker, podman, gzip, --rsyncable, zstd, plain tar, eStargz, and an empty one'), async (part) => {
     if (!['ctr-remote', 'zstd'].every((name) => existsSync(`/usr/bin/${name}`)))
       return part.skip('NOT TESTED: ctr-remote or zstd missing; its tier installs them on Debian as root')
     await pullLayerKinds(machine, layout)
   })
 
-  await t.test('with the registry stopped, each gets the last image of the tag, and the agent warns', async () => {
+  await t.test(variation('with the registry stopped, each gets the last image of the tag, and the agent warns'), async () => {
     await host.stop('upstream')
     await removeImages(machine)
     await pullEverywhere(machine, ':latest', latest)
@@ -136,13 +137,13 @@ test('containerd, docker and podman with an agent', async (t) => {
     assert.equal(direct(), 0)
   })
 
-  await t.test('with the agent stopped, each gets the same image straight from the registry', async () => {
+  await t.test(variation('with the agent stopped, each gets the same image straight from the registry'), async () => {
     await Promise.all([host.stop('agent'), host.startRegistry('upstream', REGISTRY), removeImages(machine)])
     await pullEverywhere(machine, ':latest', latest)
   })
 })
 
-test('an index with attestations, a chart, a model and a signature have their own bytes behind the mirror', async (t) => {
+test(variation('an index with attestations, a chart, a model and a signature have their own bytes behind the mirror'), async (t) => {
   const machine = await MirroredHost.open(t, ['skopeo'], { isTold: true })
   if (machine === undefined) return
   const { host } = machine
@@ -233,51 +234,59 @@ test('a private image on the node is only for engines that have its secret, whic
   for (const secret of secrets) assert.ok(!said.includes(secret))
 })
 
-test('an agent is killed at 20, 50 and 90 % of three layers: containerd fetches only the rest, and docker finishes too', async (t) => {
-  const machine = await MirroredHost.open(t, ['containerd', 'dockerd', 'docker', 'runc', 'skopeo'], { registry: SLOW_REGISTRY })
-  if (machine === undefined) return
-  const { host } = machine
-  const layout = await ImageLayout.create(machine)
-  await host.start('slow', 'listens', process.execPath, '-e', SLOW)
-  const folder = `/etc/containerd/certs.d/${SLOW_REGISTRY}`
-  await mkdir(host.at(folder))
-  await writeFile(
-    host.at(`${folder}/hosts.toml`),
-    `server = "http://${SLOW_REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
-  )
-  const layerBytes = 12 * MIB
-  const images = []
-  for (const percent of [20, 50, 90]) {
-    const name = `team/at${percent}:v1`
-    const [digest = ''] = await pushProgram(machine, layout, name, sampleBytes(name, layerBytes))
-    // containerd writes whole MiB.
-    images.push({ percent, name, digest, gotBytes: Math.floor(((layerBytes * percent) / 100 - HELD_BACK_BYTES) / MIB) * MIB })
-  }
-  const pulls = images.map(({ name }) => Promise.all([host.pullByCri(`${SLOW_REGISTRY}/${name}`), host.run('docker', 'pull', name)]))
-  const wanted = images.map(({ gotBytes }) => gotBytes).toReversed()
-  for (const downloads of ['/var/lib/containerd/io.containerd.content.v1.content/ingest', '/var/lib/docker/tmp']) {
-    await until(`${downloads} has nearly all that the registry has sent`, async () => {
-      const { stdout } = await host.run('find', downloads, '-type', 'f', '-printf', '%s ')
-      const sizes = stdout
-        .split(' ')
-        .map(Number)
-        .toSorted((a, b) => b - a)
-      return wanted.every((bytes, at) => (sizes[at] ?? 0) >= bytes)
-    })
-  }
-  await machine.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
+test(
+  variation('an agent is killed at 20, 50 and 90 % of three layers: containerd fetches only the rest, and docker finishes too'),
+  async (t) => {
+    const machine = await MirroredHost.open(t, ['containerd', 'dockerd', 'docker', 'runc', 'skopeo'], { registry: SLOW_REGISTRY })
+    if (machine === undefined) return
+    const { host } = machine
+    const layout = await ImageLayout.create(machine)
+    await host.start('slow', 'listens', process.execPath, '-e', SLOW)
+    const folder = `/etc/containerd/certs.d/${SLOW_REGISTRY}`
+    await mkdir(host.at(folder))
+    await writeFile(
+      host.at(`${folder}/hosts.toml`),
+      `server = "http://${SLOW_REGISTRY}"\n[host."http://${MIRROR}"]\ncapabilities = ["pull", "resolve"]\n`,
+    )
+    const layerBytes = 12 * MIB
+    const images = []
+    for (const percent of [20, 50, 90]) {
+      const name = `team/at${percent}:v1`
+      const [digest = ''] = await pushProgram(machine, layout, name, sampleBytes(name, layerBytes))
+      // containerd writes whole MiB.
+      images.push({ percent, name, digest, gotBytes: Math.floor(((layerBytes * percent) / 100 - HELD_BACK_BYTES) / MIB) * MIB })
+    }
+    const pulls = images.map(({ name }) => Promise.all([host.pullByCri(`${SLOW_REGISTRY}/${name}`), host.run('docker', 'pull', name)]))
+    const wanted = images.map(({ gotBytes }) => gotBytes).toReversed()
+    for (const downloads of ['/var/lib/containerd/io.containerd.content.v1.content/ingest', '/var/lib/docker/tmp']) {
+      await until(`${downloads} has nearly all that the registry has sent`, async () => {
+        const { stdout } = await host.run('find', downloads, '-type', 'f', '-printf', '%s ')
+        const sizes = stdout
+          .split(' ')
+          .map(Number)
+          .toSorted((a, b) => b - a)
+        return wanted.every((bytes, at) => (sizes[at] ?? 0) >= bytes)
+      })
+    }
+    await machine.run('sh', '-c', 'kill -9 $(cat /run/agent.test-pid)')
 
-  for (const [at, { percent, name, digest, gotBytes }] of images.entries()) {
-    const [byContainerd, byDocker] = await pulls[at]!
-    assert.equal(byContainerd, undefined, name)
-    assert.ok(byDocker.code === 0 && byDocker.stdout.includes(digest), `${byDocker.stdout}${byDocker.stderr}`)
-    const again = [...host.said('slow').matchAll(new RegExp(`^again at${percent} (?:bytes=(\\d+))?`, 'gm'))].map(([, from]) => Number(from))
-    assert.ok(again.length === 1 && again[0]! >= gotBytes, `containerd had ${gotBytes} bytes of ${name}, and went on from ${again.join()}`)
-    assert.match(await machine.run('sh', '-ec', runByCtr(`${SLOW_REGISTRY}/${name}`, `c${at}`)), /^ldconfig/)
-  }
-})
+    for (const [at, { percent, name, digest, gotBytes }] of images.entries()) {
+      const [byContainerd, byDocker] = await pulls[at]!
+      assert.equal(byContainerd, undefined, name)
+      assert.ok(byDocker.code === 0 && byDocker.stdout.includes(digest), `${byDocker.stdout}${byDocker.stderr}`)
+      const again = [...host.said('slow').matchAll(new RegExp(`^again at${percent} (?:bytes=(\\d+))?`, 'gm'))].map(([, from]) =>
+        Number(from),
+      )
+      assert.ok(
+        again.length === 1 && again[0]! >= gotBytes,
+        `containerd had ${gotBytes} bytes of ${name}, and went on from ${again.join()}`,
+      )
+      assert.match(await machine.run('sh', '-ec', runByCtr(`${SLOW_REGISTRY}/${name}`, `c${at}`)), /^ldconfig/)
+    }
+  },
+)
 
-test('docker that takes the mirror for its HTTP proxy gets images of registries without TLS', async (t) => {
+test(variation('docker that takes the mirror for its HTTP proxy gets images of registries without TLS'), async (t) => {
   const name = 'registry.test:5000'
   const machine = await MirroredHost.open(t, ['docker', 'skopeo'], { flags: ['--mirror-insecure', name] })
   if (machine === undefined) return

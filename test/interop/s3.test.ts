@@ -11,6 +11,7 @@ import type { ErrorBody } from '#src/agent/base/errors.js'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { S3Access } from '#src/agent/transfer/sources/s3/access.js'
 import { dayKeyOf } from '#src/agent/transfer/sources/s3/signature.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MAIN, MIB, sampleBytes, until, watchCli, type Agent, type CliResult } from '../testing/cluster.ts'
 import { Minio, REGION, skipWithoutMinio as skip, type Fault, type Keys, type Passed } from './testing/minio.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -98,7 +99,7 @@ test('sources in S3', { skip }, async (t) => {
       assert.match((await get(other, { source: 's3://private/odd/50%.txt', s3 })).error?.advice ?? '', /with no keys/)
   })
 
-  await t.test("a configured region is only the first try, even where the store does not name the bucket's", async () => {
+  await t.test(variation("a configured region is only the first try, even where the store does not name the bucket's"), async () => {
     for (const bucket of ['named', 'unnamed']) {
       await minio.makeBucket(bucket)
       await minio.put(`${bucket}/x`, bucket)
@@ -109,7 +110,7 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = undefined
   })
 
-  await t.test("a command renews the keys of its user's credential_process, and the prefix goes on with them", async () => {
+  await t.test(variation("a command renews the keys of its user's credential_process, and the prefix goes on with them"), async () => {
     const listOnly = await minio.temporaryKeys('s3:ListBucket')
     const runs = newPath()
     // Until the listing the program gives keys that may not read. From then on it counts its runs, and the second one never ends.
@@ -142,7 +143,7 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = undefined
   })
 
-  await t.test("a prefix goes on with the agent's new keys when the store refuses its first ones", async () => {
+  await t.test(variation("a prefix goes on with the agent's new keys when the store refuses its first ones"), async () => {
     const listOnly = await minio.temporaryKeys('s3:ListBucket')
     await writeFile(ownFile, profileOf('fleet', listOnly))
     await minio.put('private/renewed/x', 'read')
@@ -157,53 +158,56 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = undefined
   })
 
-  await t.test('archived objects are refused, or left out and named, unless they are restored or were delivered before', async () => {
-    await minio.put('private/cold/delivered', 'delivered')
-    assert.equal((await get(asker, { source: 's3://private/cold/', s3: access })).error, undefined)
-    for (const key of ['restored', 'deep/archived']) await minio.put(`private/cold/${key}`, key)
-    minio.fault = (passed, answer, response) => {
-      if (!passed.isListing) return !passed.path.endsWith('/restored') && refuse(403, 'InvalidObjectState')(passed, answer, response)
-      void buffer(answer).then((xml) => response.end(String(xml).replaceAll('STANDARD', 'GLACIER')))
-      return true
-    }
-    const output = newPath()
-    assert.equal((await get(asker, { source: 's3://private/cold/', s3: access, output })).error?.code, 'source-incomplete')
-    const refused = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all')
-    assert.match(refused.stderr, /deep\/archived was left out.*--exclude.*--allow source-incomplete/s)
-    assert.equal(refused.code, 1)
-    const excluded = await cli(
-      asker,
-      variables,
-      'send',
-      's3://private/cold/',
-      '--to',
-      'all',
-      '--dry-run',
-      '--exclude',
-      'archived',
-      '--exclude',
-      'delivered',
-    )
-    assert.equal(excluded.code, 0, excluded.stderr)
-    const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output, allow: ['source-incomplete'] })
-    assert.deepEqual(await filesIn(output), { delivered: 'delivered', restored: 'restored' })
-    assert.deepEqual(result?.warnings, ['s3://private/cold/deep/archived was left out: it is archived, and has to be restored first.'])
-    await mkdir(other.received('cold/deep'), { recursive: true })
-    await writeFile(other.received('cold/deep/archived'), 'kept')
-    const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--allow', 'source-incomplete')
-    assert.equal(sent.code, 0, sent.stderr)
-    assert.deepEqual(await filesIn(other.received('cold')), { 'deep/archived': 'kept', delivered: 'delivered', restored: 'restored' })
-    const included = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--include', 'archived')
-    assert.match(included.stderr, /deep\/archived is archived/)
-    assert.equal(await readFile(other.received('cold/deep/archived'), 'utf8'), 'kept')
-    for (const source of ['s3://private/cold/deep/', 's3://private/cold/deep/archived'])
-      assert.equal((await get(asker, { source, s3: access })).error?.code, 'object-archived')
-    await minio.put('private/cold/.polycastignore', '/uploads/')
-    assert.match((await get(asker, { source: 's3://private/cold/', s3: access })).error?.message ?? '', /\.polycastignore is archived/)
-    minio.fault = undefined
-  })
+  await t.test(
+    variation('archived objects are refused, or left out and named, unless they are restored or were delivered before'),
+    async () => {
+      await minio.put('private/cold/delivered', 'delivered')
+      assert.equal((await get(asker, { source: 's3://private/cold/', s3: access })).error, undefined)
+      for (const key of ['restored', 'deep/archived']) await minio.put(`private/cold/${key}`, key)
+      minio.fault = (passed, answer, response) => {
+        if (!passed.isListing) return !passed.path.endsWith('/restored') && refuse(403, 'InvalidObjectState')(passed, answer, response)
+        void buffer(answer).then((xml) => response.end(String(xml).replaceAll('STANDARD', 'GLACIER')))
+        return true
+      }
+      const output = newPath()
+      assert.equal((await get(asker, { source: 's3://private/cold/', s3: access, output })).error?.code, 'source-incomplete')
+      const refused = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all')
+      assert.match(refused.stderr, /deep\/archived was left out.*--exclude.*--allow source-incomplete/s)
+      assert.equal(refused.code, 1)
+      const excluded = await cli(
+        asker,
+        variables,
+        'send',
+        's3://private/cold/',
+        '--to',
+        'all',
+        '--dry-run',
+        '--exclude',
+        'archived',
+        '--exclude',
+        'delivered',
+      )
+      assert.equal(excluded.code, 0, excluded.stderr)
+      const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output, allow: ['source-incomplete'] })
+      assert.deepEqual(await filesIn(output), { delivered: 'delivered', restored: 'restored' })
+      assert.deepEqual(result?.warnings, ['s3://private/cold/deep/archived was left out: it is archived, and has to be restored first.'])
+      await mkdir(other.received('cold/deep'), { recursive: true })
+      await writeFile(other.received('cold/deep/archived'), 'kept')
+      const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--allow', 'source-incomplete')
+      assert.equal(sent.code, 0, sent.stderr)
+      assert.deepEqual(await filesIn(other.received('cold')), { 'deep/archived': 'kept', delivered: 'delivered', restored: 'restored' })
+      const included = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--include', 'archived')
+      assert.match(included.stderr, /deep\/archived is archived/)
+      assert.equal(await readFile(other.received('cold/deep/archived'), 'utf8'), 'kept')
+      for (const source of ['s3://private/cold/deep/', 's3://private/cold/deep/archived'])
+        assert.equal((await get(asker, { source, s3: access })).error?.code, 'object-archived')
+      await minio.put('private/cold/.polycastignore', '/uploads/')
+      assert.match((await get(asker, { source: 's3://private/cold/', s3: access })).error?.message ?? '', /\.polycastignore is archived/)
+      minio.fault = undefined
+    },
+  )
 
-  await t.test('each fault is named', async () => {
+  await t.test(variation('each fault is named'), async () => {
     const faults: [source: string, s3: S3Access, words: RegExp][] = [
       ['s3://private/odd/%41', { credentials: { ...keys, secretAccessKey: 'wrong' } }, /the secret key is wrong/],
       ['s3://private/odd/', { credentials: { ...keys, secretAccessKey: 'wrong' } }, /the secret key is wrong/],
@@ -229,7 +233,7 @@ test('sources in S3', { skip }, async (t) => {
     assert.match(refused.stderr, /the secret key is wrong.*the variables AWS_ACCESS_KEY_ID/s)
   })
 
-  await t.test('SlowDown is waited out, and a cut transfer goes on by a range', async () => {
+  await t.test(variation('SlowDown is waited out, and a cut transfer goes on by a range'), async () => {
     await minio.put('private/cut.bin', BIG.subarray(1))
     minio.takePassed()
     minio.fault = inTurn(slowDown, slowDown, cutAfter(MIB))

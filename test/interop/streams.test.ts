@@ -11,6 +11,7 @@ import { SecuredCluster } from '../testing/secured-directory.ts'
 import { needs, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
 import { makeVideo, picturesIn, sendForEver } from '../testing/video.ts'
 import type { StreamList } from '#src/agent/live/streams/stream-api.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 /** VLC refuses to run as root. As another user it needs a token. */
 const VLC = `${process.getuid?.() === 0 ? 'setpriv --reuid=65534 --regid=65534 --clear-groups' : ''} cvlc -vv --vout vdummy --aout adummy --no-metadata-network-access`
@@ -198,7 +199,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
   })
 })
 
-test('encoders and players give their tokens in the URL or by Basic login', needs('ffmpeg'), async (t) => {
+test(variation('encoders and players give their tokens in the URL or by Basic login'), needs('ffmpeg'), async (t) => {
   const cluster = await Cluster.open(t)
   const a = await cluster.start('a', {
     dataDirectory: await new SecuredCluster(cluster).directory('a', 'seed'),

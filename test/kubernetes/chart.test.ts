@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import path from 'node:path'
 import { after, test } from 'node:test'
 import { SampleArchive, sampleImage } from '#src/agent/images/archives/testing/sample-archives.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { putFile } from '../../tools/packaging/file-tree.ts'
 import { BuiltPackages } from '../install/testing/built-packages.ts'
 import { VERSION } from '../install/testing/versions.ts'
@@ -57,7 +58,7 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
   // This step replaces the seeds. It comes before the third node, which is switched off later and so must not get one.
   await t.test("a pod without a token gets nothing at any port, and one with the manual's token delivers", () => tryStranger(kube))
 
-  await t.test("a new node's first pod pulls through the cluster", async () => {
+  await t.test(variation("a new node's first pod pulls through the cluster"), async () => {
     const tokens = await kube.shell(TOKENS)
     await kube.shell(`${blockOf('Nodes that come and go')}${ROLLED_OUT}`)
     assert.equal(await kube.shell(TOKENS), tokens, 'an upgrade keeps the tokens')
@@ -67,20 +68,28 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
     await assertOneCopy()
   })
 
-  await t.test('a node without an agent loses the taint at the time limit, and the account can change nothing else', async () => {
-    const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'absent' }, spec: { taints: [{ key: TAINT, effect: 'NoSchedule' }] } }
-    await kube.shell(`${UPGRADE} --reuse-values --set nodes.taintTimeout=1s; kubectl create -f - <<< '${JSON.stringify(node)}'`)
-    await kube.until(`kubectl get node absent -o jsonpath={.spec.taints} > ~/taints; ! grep -q ${TAINT} ~/taints`)
-    // The test uses curl, because kubectl would read the node first, and the account is not allowed to.
-    const patch = `curl -s --cacert ~/ca.pem https://api.example.com:6443/api/v1/nodes/n1 --resolve api.example.com:6443:127.0.0.1 -XPATCH \\
+  await t.test(
+    variation('a node without an agent loses the taint at the time limit, and the account can change nothing else'),
+    async () => {
+      const node = {
+        apiVersion: 'v1',
+        kind: 'Node',
+        metadata: { name: 'absent' },
+        spec: { taints: [{ key: TAINT, effect: 'NoSchedule' }] },
+      }
+      await kube.shell(`${UPGRADE} --reuse-values --set nodes.taintTimeout=1s; kubectl create -f - <<< '${JSON.stringify(node)}'`)
+      await kube.until(`kubectl get node absent -o jsonpath={.spec.taints} > ~/taints; ! grep -q ${TAINT} ~/taints`)
+      // The test uses curl, because kubectl would read the node first, and the account is not allowed to.
+      const patch = `curl -s --cacert ~/ca.pem https://api.example.com:6443/api/v1/nodes/n1 --resolve api.example.com:6443:127.0.0.1 -XPATCH \\
       -H "Authorization: Bearer $(cut -d, -f1 ~/tokens.csv)" -H 'Content-Type: application/merge-patch+json' \\
       -H 'Impersonate-User: system:serviceaccount:polycast:polycast-untaint'`
-    for (const change of [{ metadata: { labels: { a: 'b' } } }, { spec: node.spec }])
-      assert.match(await kube.shell(`${patch} -d '${JSON.stringify(change)}'`), /may only remove the taint/)
-    await kube.shell('kubectl delete node absent')
-  })
+      for (const change of [{ metadata: { labels: { a: 'b' } } }, { spec: node.spec }])
+        assert.match(await kube.shell(`${patch} -d '${JSON.stringify(change)}'`), /may only remove the taint/)
+      await kube.shell('kubectl delete node absent')
+    },
+  )
 
-  await t.test('no delivery waits for a node that was switched off and deleted', async () => {
+  await t.test(variation('no delivery waits for a node that was switched off and deleted'), async () => {
     await kube.run('halt', 'n3')
     await kube.shell('kubectl delete node n3; k delete pod --field-selector spec.nodeName=n3 --force')
     await kube.until(`${AT_SEED} members | grep -E '^n3 +left'`)

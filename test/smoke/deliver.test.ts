@@ -5,6 +5,7 @@ import http from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, eventsOf, hashOf, KIB, MIB, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const MEMBERS = ['n1', 'n2', 'n3', 'n4']
@@ -28,8 +29,10 @@ test('a sender and four members', async (t) => {
   await t.test('a file reaches four members, resending it is free, and an update sends only the changes', () => sendVersions(site))
   await t.test('a directory arrives with its modes, links and empty places', () => sendDirectory(site))
   await t.test('a thousand files in a directory arrive as one content', () => sendManyFiles(site))
-  await t.test('selectors choose by tag and by name', () => sendBySelectors(site))
-  await t.test('four nodes that get a URL at once share one fetch, and another gets it from them by id', (part) => getAtOnce(part, site))
+  await t.test(variation('selectors choose by tag and by name'), () => sendBySelectors(site))
+  await t.test(variation('four nodes that get a URL at once share one fetch, and another gets it from them by id'), (part) =>
+    getAtOnce(part, site),
+  )
   await t.test('a member that joins before the end is included', (part) => includeLatecomer(part, site))
   await t.test('exit codes tell a script what happened', () => checkExitCodes(site))
 })

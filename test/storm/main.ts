@@ -18,7 +18,7 @@ const USAGE = `Usage: npm run storm -- [options]
   --only A,B     only these scenes: ${Object.keys(SCENES).join(' ')}
   --disks A,B    only these faults of disks, or none: ${Object.keys(DISK_FAULTS).join(' ')}
   --busy         a busy loop on each core
-  --thorough     frequent faults, and no end before each kind of scene and fault was played, as in CI
+  --thorough     frequent faults, and no end before each kind of scene and fault was played, as in the tests
   --keep         keep the logs and the agents' data
   --sabotage     break each promise, and fail unless each check fires
   --ssh          the storm over ssh, which plays each of its scenes once: ${Object.keys(SSH_SCENES).join(' ')}

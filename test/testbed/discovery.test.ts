@@ -1,6 +1,7 @@
 /** Agents that are told no address find each other on real networks: by DNS-SD, by beacons, by Serf's own way, and only their own. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Avahi, avahiMissing, type SeenService } from './testing/avahi.ts'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { MixedCluster, serfMissing, type PolycastAgent, type SerfAgent } from '../testing/serf-agents.ts'
@@ -61,7 +62,7 @@ test('agents find each other without an address', async (t) => {
     await until('avahi sees it no more', async () => (await avahi.browse('_polycast._tcp')).every(({ name }) => name !== 'h2'))
   })
 
-  await t.test('by beacons, where the switch drops multicast', async (t) => {
+  await t.test(variation('by beacons, where the switch drops multicast'), async (t) => {
     const flood = (isOn: boolean): void => {
       for (const host of [0, 1, 2]) lan.multicastFlood(host, isOn)
     }
@@ -100,7 +101,7 @@ test('agents find each other without an address', async (t) => {
     assert.ok(others[2].logged('has other keys').length > 0)
   })
 
-  await t.test('and two halves that were started apart become one', async (t) => {
+  await t.test(variation('and two halves that were started apart become one'), async (t) => {
     t.after(() => lan.testbed('heal'))
     lan.testbed('partition', 'h0,h1', 'h2,h3')
     const cluster = await Cluster.open(t)
@@ -113,7 +114,7 @@ test('agents find each other without an address', async (t) => {
     await joined(...agents)
   })
 
-  await t.test('by IPv6 alone', async (t) => {
+  await t.test(variation('by IPv6 alone'), async (t) => {
     for (const k of [6, 7]) {
       lan.enableIpv6(k)
       lan.ipv6Only(k)
@@ -127,7 +128,7 @@ test('agents find each other without an address', async (t) => {
     assert.match(String(address), /^\[fd77::[78]\]:\d+$/)
   })
 
-  await t.test('on each interface, and on one that comes later, with the address of that interface', async (t) => {
+  await t.test(variation('on each interface, and on one that comes later, with the address of that interface'), async (t) => {
     const cluster = await Cluster.open(t)
     const start = starter(cluster, '--cluster', 'seven')
     lan.onHost(4, 'sysctl', '-qw', 'net.ipv4.ip_forward=1')
@@ -157,7 +158,7 @@ test('agents find each other without an address', async (t) => {
     }
   })
 
-  await t.test("and agents of Serf, by Serf's own way, in both directions", { skip: serfMissing }, async (t) => {
+  await t.test(variation("and agents of Serf, by Serf's own way, in both directions"), { skip: serfMissing }, async (t) => {
     const mixed = await MixedCluster.open(t)
     const flags = [...HOST_FLAGS, '--gossip-port', '7946', '--log-level', 'debug', '--no-discovery']
     const startSerf = (name: string, k: number, discover: string): Promise<SerfAgent> =>

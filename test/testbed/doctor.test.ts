@@ -5,6 +5,7 @@ import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { agentsOn, keyFlags, startOn } from './testing/host-agents.ts'
 import { Lan } from './testing/lan.ts'
 import type { DoctorReport } from '#src/agent/cluster/gossip/examination/findings.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 interface Answer {
   readonly code: number | null
@@ -49,32 +50,32 @@ test('the doctor names each fault of the network', async (t) => {
     await says('one way', ['udp-blocked-to'])
     end()
   })
-  await t.test('UDP blocked from it: it hears this node, and is not heard', async () => {
+  await t.test(variation('UDP blocked from it: it hears this node, and is not heard'), async () => {
     const end = lan.drop(0, 'ip saddr 10.77.1.1 meta l4proto udp')
     await says('the other way', ['udp-blocked-from'])
     end()
   })
-  await t.test('UDP blocked both ways', async () => {
+  await t.test(variation('UDP blocked both ways'), async () => {
     const ends = [lan.drop(0, 'ip saddr 10.77.1.1 meta l4proto udp'), lan.drop(1, 'ip saddr 10.77.0.1 meta l4proto udp')]
     await says('both ways', ['udp-blocked'], 'h1', /both ways/)
     for (const end of ends) end()
   })
-  await t.test('large packets lost', async () => {
+  await t.test(variation('large packets lost'), async () => {
     const end = lan.drop(1, 'ip saddr 10.77.0.1 meta l4proto udp ip length > 900')
     await says('the MTU', ['large-packets-lost'], 'h1', /576 bytes get through, 1200 bytes do not/)
     end()
   })
-  await t.test('TCP blocked, and UDP not', async () => {
+  await t.test(variation('TCP blocked, and UDP not'), async () => {
     const end = lan.drop(1, 'ip saddr 10.77.0.1 meta l4proto tcp')
     await says('TCP', ['tcp-blocked'])
     end()
   })
-  await t.test('all blocked between the two: others reach it', async () => {
+  await t.test(variation('all blocked between the two: others reach it'), async () => {
     const end = lan.drop(1, 'ip saddr 10.77.0.1')
     await says('the path', ['path-blocked'], 'h1', /h[23].* can reach it/)
     end()
   })
-  await t.test('the port for deliveries blocked, and gossip not', async () => {
+  await t.test(variation('the port for deliveries blocked, and gossip not'), async () => {
     const ports = [h0, h1].map((agent) => agent.swarm.split(':').at(-1)!)
     const endTo = lan.drop(1, `ip saddr 10.77.0.1 tcp dport ${ports[1]}`)
     await says('the port there', ['deliveries-blocked-to'], 'h1', new RegExp(`h1 does not answer h0 at TCP port ${ports[1]}`))
@@ -85,7 +86,7 @@ test('the doctor names each fault of the network', async (t) => {
   })
   await says('that all is well again', [])
 
-  await t.test('another key, another label, no encryption', async () => {
+  await t.test(variation('another key, another label, no encryption'), async () => {
     const start = (name: string, ...flags: readonly string[]): Promise<Agent> => startOn(cluster, lan, 4, { name, flags })
     await start('key', ...otherKey, '--gossip-label', 'one', '--gossip-port', '7950')
     await start('label', ...key, '--gossip-label', 'two', '--gossip-port', '7951')
@@ -109,7 +110,7 @@ test('the doctor names each fault of the network', async (t) => {
     assert.match(JSON.stringify(self), /unreadable-senders.*10\.77\.1\.4/)
   })
 
-  await t.test('a process that is stopped, and one that was', async () => {
+  await t.test(variation('a process that is stopped, and one that was'), async () => {
     h3.signal('SIGSTOP')
     await says('the stop', ['process-stalled'], 'h3')
     h3.signal('SIGCONT')
@@ -118,11 +119,11 @@ test('the doctor names each fault of the network', async (t) => {
     const self = (JSON.parse(stdout) as DoctorReport).examined.find(({ status }) => status === 'self')
     assert.ok(self?.findings.some(({ code }) => code === 'node-held-up'))
   })
-  await t.test('a process that is gone', async () => {
+  await t.test(variation('a process that is gone'), async () => {
     await h1.end('SIGKILL')
     await says('the process', ['process-gone'])
   })
-  await t.test('a host that is gone', async () => {
+  await t.test(variation('a host that is gone'), async () => {
     lan.testbed('cut', 'h3')
     await says('the host', ['host-gone'], 'h3', /no other member reaches it/)
   })

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { isSessionGroup } from '#src/agent/transfer/multicast/session/groups.js'
 import type { Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, eventsOf, hashOf, MIB, sampleBytes, sampleText, sha256, until, type Agent, type LogLine } from '../testing/cluster.ts'
 import { agentsOn } from './testing/host-agents.ts'
 import { limitUpload, metricsOf, partialBytes } from './testing/host-api.ts'
@@ -68,14 +69,14 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(copies < ONE_COPY, `${copies} copies`)
   })
 
-  await t.test('text is compressed once for the group', async () => {
+  await t.test(variation('text is compressed once for the group'), async () => {
     const bytes = sampleText('text', 16 * MIB)
     const { receipts, copies } = await send('text.log', bytes, receivers)
     for (const { multicastBytes, wireBytes } of receipts.values()) assert.ok(multicastBytes! > 0 && wireBytes! < bytes.length)
     assert.ok(copies < 1, `${copies} copies`)
   })
 
-  await t.test('only the chunks that the receivers lack are sent', async () => {
+  await t.test(variation('only the chunks that the receivers lack are sent'), async () => {
     const bytes = sampleBytes('four', 16 * MIB)
     sampleBytes('changed', 4 * MIB).copy(bytes, 6 * MIB)
     const { receipts, copies } = await send('changed.bin', bytes)
@@ -83,7 +84,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(copies < 0.9, `${copies} copies`)
   })
 
-  await t.test('when one file of a directory has changed, only that file is sent', async () => {
+  await t.test(variation('when one file of a directory has changed, only that file is sent'), async () => {
     const files = 300
     for (let k = 0; k < files; k++) await cluster.file(`release/f${k}`, sampleBytes(`file ${k}`, 48 * 1024))
     const release = path.join(cluster.directory, 'release')
@@ -99,7 +100,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(sent < 4 * MIB, `${sent} bytes were sent again`)
   })
 
-  await t.test('a host whose port blocks multicast gets the file from its neighbours, not from the sender', async () => {
+  await t.test(variation('a host whose port blocks multicast gets the file from its neighbours, not from the sender'), async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
     // Until the session has begun, the sender also sends to h3 directly. The file is large enough that those few MiB hardly count.
@@ -112,7 +113,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     assert.ok(copies < 1.4, `${copies} copies`)
   })
 
-  await t.test("--rate limits each host's uplink, counting multicast and swarm traffic together", async () => {
+  await t.test(variation("--rate limits each host's uplink, counting multicast and swarm traffic together"), async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
     const file = await cluster.file('rated.bin', sampleBytes('rated', 12 * MIB))
@@ -130,19 +131,22 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     await reaches(origin, RECEIVERS)
   })
 
-  await t.test('when a port blocks multicast mid-transfer, its host goes on by the swarm and the others by multicast', async () => {
-    const bytes = sampleBytes('middle', 8 * MIB)
-    const { receipts } = await send('middle.bin', bytes, receivers, () => Promise.resolve(lan.multicastFlood(3, false)))
-    for (const [name, receipt] of receipts) {
-      const { multicastBytes = 0 } = receipt
-      if (name === 'h3') assert.ok(multicastBytes > 0 && multicastBytes < bytes.length, `${multicastBytes} bytes`)
-      else assertMostly(receipt, bytes)
-    }
-    lan.multicastFlood(3, true)
-    await reaches(origin, RECEIVERS)
-  })
+  await t.test(
+    variation('when a port blocks multicast mid-transfer, its host goes on by the swarm and the others by multicast'),
+    async () => {
+      const bytes = sampleBytes('middle', 8 * MIB)
+      const { receipts } = await send('middle.bin', bytes, receivers, () => Promise.resolve(lan.multicastFlood(3, false)))
+      for (const [name, receipt] of receipts) {
+        const { multicastBytes = 0 } = receipt
+        if (name === 'h3') assert.ok(multicastBytes > 0 && multicastBytes < bytes.length, `${multicastBytes} bytes`)
+        else assertMostly(receipt, bytes)
+      }
+      lan.multicastFlood(3, true)
+      await reaches(origin, RECEIVERS)
+    },
+  )
 
-  await t.test('two senders at once', async () => {
+  await t.test(variation('two senders at once'), async () => {
     await reaches(h4, RECEIVERS)
     const senders = [origin, h4]
     const limit = (rate: string) => Promise.all(senders.map((sender) => limitUpload(sender, rate)))
@@ -174,7 +178,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     }
   })
 
-  await t.test('a content that several nodes get at the same time', async () => {
+  await t.test(variation('a content that several nodes get at the same time'), async () => {
     const bytes = sampleBytes('got', 8 * MIB)
     const source = await cluster.file('got.bin', bytes)
     const { stdout } = await origin.cli('get', `file://${source}`, '--json')
@@ -195,7 +199,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     t.diagnostic(`${copies.toFixed(2)} copies`)
   })
 
-  await t.test('a receiver that is killed and starts again keeps what it had', async () => {
+  await t.test(variation('a receiver that is killed and starts again keeps what it had'), async () => {
     const bytes = sampleBytes('killed', 12 * MIB)
     let had = 0
     const { receipts } = await send('killed.bin', bytes, receivers, async () => {
@@ -224,7 +228,7 @@ test('files by multicast, with blocked ports, losses and nodes that end', async 
     await reaches(origin, RECEIVERS)
   })
 
-  await t.test('when the sender is killed, the receivers get the missing chunks from each other', async () => {
+  await t.test(variation('when the sender is killed, the receivers get the missing chunks from each other'), async () => {
     lan.multicastFlood(3, false)
     await reaches(origin, RECEIVERS - 1)
     const bytes = sampleBytes('orphans', 8 * MIB)

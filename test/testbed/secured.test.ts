@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { systemCalls } from '#src/agent/transfer/multicast/sockets/system-calls.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, MAIN, sha256, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { HOST_FLAGS } from './testing/host-agents.ts'
@@ -54,7 +55,7 @@ test('the same eyes see all of them in a cluster without encryption', { skip }, 
   assert.deepEqual([...seen].toSorted(), TEXTS.toSorted())
 })
 
-test('init prints a line with the address at which other machines reach this one', async (t) => {
+test(variation('init prints a line with the address at which other machines reach this one'), async (t) => {
   const lan = Lan.up({ prefix: 'init', hosts: 2 })
   t.after(() => lan.down())
   const { directory } = await Cluster.open(t)

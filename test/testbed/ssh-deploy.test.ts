@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { until } from '../testing/cluster.ts'
 import { needs } from '../testing/shell.ts'
 import { NEEDS_SSHD, receiptsOf, SshHosts } from './testing/ssh-hosts.ts'
@@ -55,7 +56,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.match(screen, /2 of 2 members have/)
   })
 
-  await t.test('a check that does not name the new file is refused, and so is a second one', async () => {
+  await t.test(variation('a check that does not name the new file is refused, and so is a second one'), async () => {
     for (const checks of [['visudo -c '], ['cat $POLYCAST_PATH', 'ls $POLYCAST_PATH']]) {
       const { code, stderr } = await hosts.polycast('send', 'app.conf', '--ssh', 'web1', ...checks.map((check) => `--check=${check}`))
       assert.deepEqual([code, /must name the new file|takes one value/.test(stderr)], [2, true], stderr)
@@ -82,7 +83,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
       assert.equal(await hosts.must(0, 'find /tmp -name "polycast-askpass*"'), '')
     })
 
-  await t.test('a hook that prints goes on after the operator is killed', async () => {
+  await t.test(variation('a hook that prints goes on after the operator is killed'), async () => {
     const hook =
       'until [ -e /run/shared/gone ]; do echo waiting; sleep 0.1; done; for n in $(seq 20); do seq 999 || exit; sleep 0.1; done; touch /srv/finished'
     const running = hosts.start(0, ['polycast', 'send', 'app.conf', '--ssh', 'web1:/etc/', '--sudo', '--then', hook, ...patient])
@@ -111,7 +112,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     await hosts.must(2, 'grep -rq sealed /var/log/sudo-io; ! grep -rE "BEGIN.*PRIVATE KEY|material" /var/log/sudo-io')
   })
 
-  await t.test('a release migrates on one host before any switches, and its undo does not', async () => {
+  await t.test(variation('a release migrates on one host before any switches, and its undo does not'), async () => {
     const migrate = 'echo $(hostname) $(cat version) $(cat /run/shared/switched) >>/run/shared/migrated; test ! -e broken'
     const args = [
       'site',
@@ -138,7 +139,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.equal(await hosts.must(0, 'cat migrated; wc -l <switched'), 'web1 v1\nweb1 v2\nweb1 v3\n3\n')
   })
 
-  await t.test('several sources land in the destination as another user, and its other files stay', async () => {
+  await t.test(variation('several sources land in the destination as another user, and its other files stay'), async () => {
     await hosts.must(
       0,
       `mkdir -p dist/css; echo a >'dist/a [1]?.js'; echo b >dist/css/b; echo key >dist/css/key; echo key >dist/css/.polycastignore; echo x >dist/.x`,
@@ -156,7 +157,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.equal(await hosts.must(0, 'find /var/tmp -name "polycast-sources*"'), '')
   })
 
-  await t.test('a migration goes on after Ctrl-C, and the host does not switch', async () => {
+  await t.test(variation('a migration goes on after Ctrl-C, and the host does not switch'), async () => {
     const hook = 'echo waiting; until [ -e /run/shared/migrate ]; do sleep 0.1; done; touch ~/migrated'
     await hosts.must(0, 'mkdir migrating; echo 1 >migrating/index')
     const running = hosts.start(0, ['polycast', 'send', 'migrating', '--ssh', 'web1', '--release', '--once', hook, ...patient])

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { MIB, sampleBytes, until, type CliResult, type RunningCli } from '../testing/cluster.ts'
 import { assertShows, blocksOf } from '../testing/manual-pages.ts'
 import { needs } from '../testing/shell.ts'
@@ -74,7 +75,7 @@ test(
   },
 )
 
-test('each failing host reports its cause, and a host with closed ports gets its copy through ssh', NEEDS_SSHD, async (t) => {
+test(variation('each failing host reports its cause, and a host with closed ports gets its copy through ssh'), NEEDS_SSHD, async (t) => {
   const hosts = await open(
     t,
     'sshfail',
@@ -160,7 +161,7 @@ test("logins of one group share a destination's releases, and run none of each o
   assert.equal(await hosts.must(1, `find /srv/app -type f -perm /044 -exec grep -l 'id -un' {} + || :`), '')
 })
 
-test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t) => {
+test(variation('commands that are broken off leave nothing running'), NEEDS_SSHD, async (t) => {
   const hosts = await open(t, 'sshkill', {}, {})
   const start = (...args: string[]): RunningCli => hosts.start(0, ['polycast', ...args, '--ssh', 'hosts.txt', '--json', ...PATIENT])
   /** Starts a delivery that would take minutes, and resolves once web1 has received part of it. */

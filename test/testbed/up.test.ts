@@ -7,6 +7,7 @@ import { test, type TestContext } from 'node:test'
 import type { UpResult } from '#src/agent/operations/setup/bring-up.js'
 import { makeAuthority } from '#src/agent/base/certificates/certificates.js'
 import { makeJoinToken } from '#src/agent/base/certificates/join-token.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MAIN, until, watchCli, type CliResult } from '../testing/cluster.ts'
 import { needs } from '../testing/shell.ts'
 import { Terminal } from '../testing/terminal.ts'
@@ -156,7 +157,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
   })
 })
 
-test('up never joins or starts an unsecured agent, and reports each obstacle', async (t) => {
+test(variation('up never joins or starts an unsecured agent, and reports each obstacle'), async (t) => {
   const { lan, cluster, data, run, up, upJson, config } = await openLan(t, 'upopen', 2)
   const open = await startOn(cluster, lan, 0)
   const port = (address: string): string => address.split(':').at(-1)!

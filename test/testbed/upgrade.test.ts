@@ -7,6 +7,7 @@ import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { ProgramFolder } from '#src/agent/deliveries/upgrades/program-folder.js'
 import { version } from '#src/cli/package-version.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { alter } from '../install/testing/altered-executables.ts'
 import { BuiltPackages } from '../install/testing/built-packages.ts'
 import { Cluster, eventsOf, MIB, receiptOf, until } from '../testing/cluster.ts'
@@ -54,20 +55,20 @@ test('agents behind NAT upgrade from the centre', async (t) => {
     await hq.must(['deliveries', 'cancel', delivery.id])
   })
 
-  await t.test('a build that crashes after it has connected is rolled back too', async () => {
+  await t.test(variation('a build that crashes after it has connected is rolled back too'), async () => {
     const delivery = await upgrade(await alter(installed, VERSION, BROKEN, 'crashes-late'), '--to', 'till1', '--trial', '1m')
     assert.match(receiptOf(delivery, 'till1').error!.message, /exited with 70 .* into its trial/)
     assert.deepEqual([delivery.code, (await agentOf(till1!)).version], [3, VERSION])
   })
 
   const stranded = await alter(installed, VERSION, BROKEN, 'cannot-connect')
-  await t.test('a build that cannot connect is rolled back when its time is over', async () => {
+  await t.test(variation('a build that cannot connect is rolled back when its time is over'), async () => {
     const delivery = await upgrade(stranded, '--to', 'till1', '--trial', '8s')
     assert.match(receiptOf(delivery, 'till1').error!.message, /reached no seed within 8/)
     assert.deepEqual([delivery.code, (await agentOf(till1!)).version], [3, VERSION])
   })
 
-  await t.test('after kill -9 in a trial the old agent starts, and says that the trial was interrupted', async () => {
+  await t.test(variation('after kill -9 in a trial the old agent starts, and says that the trial was interrupted'), async () => {
     const upgrading = upgrade(stranded, '--to', 'till2', '--trial', '2m')
     const { pid: old } = await agentOf(till2!)
     const children = (): number[] => readFileSync(`/proc/${old}/task/${old}/children`, 'utf8').split(' ').map(Number).filter(Boolean)
@@ -97,7 +98,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
   })
 
   let forAll = ''
-  await t.test('a machine that was off is upgraded when it returns, and the seed last', async () => {
+  await t.test(variation('a machine that was off is upgraded when it returns, and the seed last'), async () => {
     await till2!.must(['up'])
     const hasReceipt = async (): Promise<boolean> => (await hq.must(['deliveries', 'show']).catch(String)).includes('till2: done')
     await until('it has the standing upgrade', hasReceipt)
@@ -109,7 +110,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
     await until('the inventory has the new versions', hasNext)
   })
 
-  await t.test('the installed program starts the upgraded one, and an older version needs --downgrade', async () => {
+  await t.test(variation('the installed program starts the upgraded one, and an older version needs --downgrade'), async () => {
     await till1!.must(['restart'])
     assert.equal((await agentOf(till1!)).version, NEXT)
     const folder = new ProgramFolder(till1!.dataDirectory)
@@ -121,7 +122,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
     assert.match(receiptOf(await upgrade(installed, '--to', 'till1'), 'till1').error!.message, /--downgrade/)
   })
 
-  await t.test('a machine that was upgraded before gets only differences, also after a failure', async () => {
+  await t.test(variation('a machine that was upgraded before gets only differences, also after a failure'), async () => {
     for (const file of [stranded, crashing]) {
       const delivery = await upgrade(file, '--to', 'till1', '--downgrade', '--trial', '1s')
       assert.match(receiptOf(delivery, 'till1').error!.message, new RegExp(`the machine runs ${NEXT} as before`))
@@ -129,7 +130,7 @@ test('agents behind NAT upgrade from the centre', async (t) => {
     }
   })
 
-  await t.test('a program that crashes three times in a row after its trial gives way to the one before', async () => {
+  await t.test(variation('a program that crashes three times in a row after its trial gives way to the one before'), async () => {
     await till2!.must(['restart'])
     for (let count = 0; count < 3; count++) {
       const { pid: crashed, version: running } = await agentOf(till2!)

@@ -15,6 +15,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { FullReport } from '#src/agent/operations/doctor/report.js'
 import type { WhyReport } from '#src/agent/operations/why/why-report.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { askDistantApi } from '../testing/distant-api.ts'
 import { startOn } from './testing/host-agents.ts'
@@ -46,7 +47,7 @@ interface Bed {
 }
 
 test('polycast why names the limit that was staged', { skip: whyNotRouted(), concurrency: true }, async (t) => {
-  await Promise.all([t.test('in a machine', machineCases), t.test('in the network', networkCases)])
+  await Promise.all([t.test('in a machine', machineCases), t.test(variation('in the network'), networkCases)])
 })
 
 async function machineCases(t: TestContext): Promise<void> {
@@ -89,7 +90,7 @@ async function machineCases(t: TestContext): Promise<void> {
     assert.deepEqual([report.isRunning, report.figures['limitBytesPerSec']], [true, MBIT])
   })
 
-  await t.test('one slow disk', { skip: whyNoThrottle('io') }, async (c) => {
+  await t.test(variation('one slow disk'), { skip: whyNoThrottle('io') }, async (c) => {
     const group = bed.throttle('io', h2)
     group.writes(disk!, MIB / 4)
     c.after(() => group.writes(disk!, 0))
@@ -97,7 +98,7 @@ async function machineCases(t: TestContext): Promise<void> {
     assertCause(await why(h1, 'stored'), 'disk', 'h2')
   })
 
-  await t.test('a small CPU quota', { skip: whyNoThrottle('cpu') }, async () => {
+  await t.test(variation('a small CPU quota'), { skip: whyNoThrottle('cpu') }, async () => {
     const group = bed.throttle('cpu', h1)
     group.cpu(50)
     await send('hashed', 2).finally(() => group.cpu(undefined))
@@ -106,7 +107,7 @@ async function machineCases(t: TestContext): Promise<void> {
     assert.match(report.sentence, /quota/)
   })
 
-  await t.test('loss on the way to one member', async () => {
+  await t.test(variation('loss on the way to one member'), async () => {
     lan.loss(1, { percent: 20 })
     // TCP may back off for minutes at this loss, so the end is not waited for.
     await send('lossy', 4, '--detach', '--to', 'name=h1,name=h2')

@@ -6,6 +6,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs } from 'node:util'
+import { IS_WHOLE } from '#src/core/lib/testing/sampling.js'
 import { killChildren } from './child.ts'
 import { TEST_UMASK } from './own-settings.ts'
 import { addResults, STAGES, verdict, type Context, type Part, type PartResult } from './part.ts'
@@ -14,10 +15,10 @@ import { countsOf, seconds, summaryOf, type FinishedPart } from './summary.ts'
 import { namesLeftOut, partsCalled, partsToRun, QUICK, SETS, TIERS } from './tiers.ts'
 import { expectedTimes, recordTimes } from './times.ts'
 
-/** A run is ended after this time, in milliseconds. CI takes about half of it on two cores, so a slow machine still gets a result. */
-const TOTAL_LIMIT_MS = 90 * 60_000
+/** A run is ended after this many minutes. That is over twice its time on two cores, so a slow machine still gets a result. */
+const LIMIT_MINUTES = { usual: 80, withRelease: 300 }
 /** The summary warns if a run of just these checks takes longer, in minutes. The run does not fail, because the machine may be busy. */
-const BUDGET_MINUTES = { quick: 4, ci: 40 }
+const BUDGET_MINUTES = { quick: 4, ci: 35 }
 /** The quick tier leaves its results here, for `--after-quick`. */
 const QUICK_RESULTS = '.work/quick-results.json'
 
@@ -52,7 +53,9 @@ export async function runChecks(input: ChecksInput): Promise<number> {
   }
   stopOnSignals()
   process.umask(TEST_UMASK)
-  const context: Context = { root, filter: choice.filter, deadline: TOTAL_LIMIT_MS, expectedMs: expectedTimes(root) }
+  const hasRelease = partsCalled('release').some((part) => choice.parts.has(part))
+  const deadline = 60_000 * LIMIT_MINUTES[hasRelease || IS_WHOLE ? 'withRelease' : 'usual']
+  const context: Context = { root, filter: choice.filter, deadline, expectedMs: expectedTimes(root) }
   const before = choice.isAfterQuick ? readQuickRun(root) : { results: [], ms: 0 }
   const results = [...before.results, ...(await runStages(choice, context))]
   const run = { results, ms: before.ms + performance.now() }
@@ -135,7 +138,7 @@ async function runPart(part: Part, context: Context): Promise<FinishedPart> {
 
 async function resultOf(part: Part, context: Context): Promise<PartResult> {
   if (performance.now() > context.deadline) {
-    return { passed: 0, failed: 1, skipped: 0, notRun: `the ${TOTAL_LIMIT_MS / 60_000} minutes for all checks were used up before it` }
+    return { passed: 0, failed: 1, skipped: 0, notRun: `the ${context.deadline / 60_000} minutes for all checks were used up before it` }
   }
   try {
     return await part.run(context)

@@ -15,6 +15,8 @@ export interface Context {
   readonly expectedMs: (file: string) => number
   /** The priority of the part's programs, if it is not the usual one. */
   readonly priority?: Priority
+  /** Only the files that CI leaves out or shortens are run, and they are run whole. */
+  readonly isWhole?: boolean
 }
 
 /** Counts of one part. A part that did not run says why, and its tests count as skipped. */
@@ -34,7 +36,7 @@ export interface PartResult {
  * compute. They run at the lowest priority, in the time in which other tests wait. The storm needs the cores for itself.
  * All other tests of CI share one stage, so that no core idles until the last of them.
  */
-export const STAGES = ['quick', 'background', 'storm', 'shared', 'release'] as const
+export const STAGES = ['quick', 'background', 'storm', 'shared', 'whole', 'release'] as const
 
 export type Stage = (typeof STAGES)[number]
 

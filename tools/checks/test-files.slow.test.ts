@@ -3,8 +3,10 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { IS_WHOLE } from '#src/core/lib/testing/sampling.js'
 import type { Context, PartResult } from './part.ts'
-import { findTestFiles, runEach, runPure, runWhole } from './test-files.ts'
+import { filesToRun, findTestFiles, runEach, runPure } from './test-files.ts'
+import { VARIATION_FILES } from './variation-files.ts'
 
 /** A project of test files, given as they would be after compiling. */
 async function project(t: TestContext, files: Readonly<Record<string, string>>, overrides: Partial<Context> = {}): Promise<Context> {
@@ -104,9 +106,27 @@ test('the whole form repeats only sampled tests, and gives them all their cases'
     test(sampled('many'), () => { if (casesOf(50) !== 50) throw new Error('a sample') })`
   const context = await project(t, { a: source, b: "test('b', () => {})" })
   await writeFile(path.join(context.root, 'test/a.test.ts'), "import { sampled } from '../sampling.ts'\n")
-  const result = await runWhole(context, findTestFiles(context, 'test'))
+  const result = await runEach({ ...context, isWhole: true }, findTestFiles(context, 'test'))
   assert.deepEqual(counts(result), [1, 0, 0])
   assert.equal(result.files?.[0]?.file, 'test/a.test.ts (whole)')
+})
+
+const IN_CI = { skip: IS_WHOLE && 'this run leaves nothing out' }
+
+test('CI leaves out variations, also among subtests, and the whole form runs their file in full', IN_CI, async (t) => {
+  const source = `import { variation, variationIf } from '${import.meta.resolve('#src/core/lib/testing/sampling.js')}'
+    test(variation('a'), () => {})
+    test('b', async (t) => { for (const n of [1, 2]) await t.test(variationIf(n > 1, 'c'), () => {}) })`
+  const context = await project(t, { a: source })
+  await writeFile(path.join(context.root, 'test/a.test.ts'), "import { variation, variationIf } from '../sampling.ts'\n")
+  assert.deepEqual(counts(await runEach(context, ['test/a.test.ts'])), [2, 0, 0])
+  assert.deepEqual(counts(await runEach({ ...context, isWhole: true }, ['test/a.test.ts'])), [4, 0, 0])
+})
+
+test('a file of variations runs only in the whole form', IN_CI, async (t) => {
+  const context = await project(t, {})
+  assert.deepEqual(filesToRun(context, VARIATION_FILES), [])
+  assert.deepEqual(filesToRun({ ...context, isWhole: true }, VARIATION_FILES), VARIATION_FILES)
 })
 
 test("a file's CPU time includes the processes that it has started", { skip: process.platform !== 'linux' }, async (t) => {

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { SAMPLED_MARK, WHOLE_VARIABLE } from '#src/core/lib/testing/sampling.js'
+import { IS_WHOLE, SAMPLED_MARK, VARIATION_MARK, WHOLE_VARIABLE } from '#src/core/lib/testing/sampling.js'
 import { runChild, type ChildResult } from './child.ts'
 import { withoutOwnSettings } from './own-settings.ts'
 import type { Context, PartResult } from './part.ts'
@@ -12,13 +12,15 @@ import { addResults } from './part.ts'
 import type { TestRecord } from './reporter.ts'
 import type { FileTime } from './times.ts'
 import { turnsOf } from './turns.ts'
+import { VARIATION_FILES } from './variation-files.ts'
 
 /** A test file beside the code with this ending costs too much for the quick tier. */
 export const SLOW_SUFFIX = '.slow.test.ts'
 
 /** These files run with no other test beside them. */
 export const ALONE: readonly string[] = [
-  // Its agents fill two cores. Beside other tests they would starve, and take their peers for lost.
+  // Their agents fill two cores. Beside other tests they would starve, and take their peers for lost.
+  'test/storm/storm.test.ts',
   'test/faults/blobs.test.ts',
   // A writer that loses the CPU in the middle of a write looks like one that rewrites its file, and such a source is refused.
   'test/features/live-directory.test.ts',
@@ -55,8 +57,8 @@ export function findPureTests(context: Context): string[] {
 
 /** Runs rooms side by side, each in one process. A process for each file would cost more than most files do. */
 export function runPure(context: Context, files: readonly string[], node: string = process.execPath): Promise<PartResult> {
-  const rooms = [...new Set(files.map(roomOf))]
-  const runs = rooms.map((room) => ({ node, label: room, files: files.filter((file) => roomOf(file) === room), isWhole: false }))
+  const rooms = Map.groupBy(filesToRun(context, files), roomOf)
+  const runs = [...rooms].map(([label, own]) => ({ node, label, files: own }))
   return runAll(context, runs)
 }
 
@@ -71,15 +73,30 @@ function roomOf(file: string): string {
 
 /** Runs files side by side, each in a process of its own. */
 export function runEach(context: Context, files: readonly string[], node: string = process.execPath): Promise<PartResult> {
-  const runs = files.map((file) => ({ node, label: file, files: [file], isWhole: false }))
+  const runs = filesToRun(context, files).map((file) => ({ node, label: file, files: [file] }))
   return runAll(context, runs)
 }
 
-/** Runs the sampled tests of these files with all their cases. The other tests are left out. */
-export function runWhole(context: Context, files: readonly string[]): Promise<PartResult> {
-  const sampled = files.filter((file) => /^import .*\/sampling\.[jt]s'$/m.test(readFileSync(path.join(context.root, file), 'utf8')))
-  const runs = sampled.map((file) => ({ node: process.execPath, label: file, files: [file], isWhole: true }))
-  return runAll(context, runs)
+/** Those of the files that a part runs. The release tier takes the files that CI leaves out or shortens. */
+export function filesToRun(context: Context, files: readonly string[]): string[] {
+  if (context.isWhole === true) return files.filter((file) => hasVariations(context, file) || calls(context, file, 'sampled'))
+  return files.filter((file) => IS_WHOLE || !VARIATION_FILES.includes(file))
+}
+
+function hasVariations(context: Context, file: string): boolean {
+  return VARIATION_FILES.includes(file) || calls(context, file, 'variation')
+}
+
+/** Whether a test file imports a function of sampling.ts whose name begins with `name`. */
+function calls(context: Context, file: string, name: string): boolean {
+  const source = readFileSync(path.join(context.root, file), 'utf8')
+  return new RegExp(`^import {[^}]*\\b${name}[^}]*} from '.*/sampling\\.[jt]s'$`, 'm').test(source)
+}
+
+/** Node's flags that choose among the tests of a run. A variation may need the tests before it, so its file is repeated in full. */
+function choosingFlags(context: Context, run: TestRun): string[] {
+  if (context.isWhole !== true) return IS_WHOLE ? [] : [`--test-skip-pattern=${VARIATION_MARK}$`]
+  return run.files.some((file) => hasVariations(context, file)) ? [] : [`--test-name-pattern=${SAMPLED_MARK}$`]
 }
 
 /** One process of tests. */
@@ -88,13 +105,12 @@ interface TestRun {
   /** A room, or the only file. */
   readonly label: string
   readonly files: readonly string[]
-  readonly isWhole: boolean
 }
 
 async function runAll(context: Context, runs: readonly TestRun[]): Promise<PartResult> {
   if (runs.length === 0) return nothingToRun(context)
   const results = runs.map((run) => {
-    const expectedMs = run.files.reduce((sum, file) => sum + context.expectedMs(file + formOf(run)), 0)
+    const expectedMs = run.files.reduce((sum, file) => sum + context.expectedMs(file + formOf(context, run)), 0)
     return turnsOf(context).run(
       expectedMs,
       () => runTests(context, run),
@@ -105,12 +121,12 @@ async function runAll(context: Context, runs: readonly TestRun[]): Promise<PartR
 }
 
 /** A file may also run with all its cases, or on an older Node. This suffix tells those runs apart in the output and the times. */
-function formOf({ node, isWhole }: TestRun): string {
-  return isWhole ? ' (whole)' : node === process.execPath ? '' : ' (older Node)'
+function formOf({ isWhole }: Context, { node }: TestRun): string {
+  return isWhole === true ? ' (whole)' : node === process.execPath ? '' : ' (older Node)'
 }
 
 function nothingToRun(context: Context): PartResult {
-  if (context.filter !== undefined) return { passed: 0, failed: 0, skipped: 0 }
+  if (context.filter !== undefined || context.isWhole === true) return { passed: 0, failed: 0, skipped: 0 }
   return { passed: 0, failed: 0, skipped: 1, notRun: 'there is no such test file yet' }
 }
 
@@ -129,11 +145,11 @@ async function runTests(context: Context, run: TestRun): Promise<PartResult> {
     const records = path.join(folder, 'records')
     const reporter = path.join(import.meta.dirname, 'reporter.js')
     const flags = ['--enable-source-maps', `--test-reporter=${reporter}`, `--test-reporter-destination=${records}`]
-    if (run.isWhole) flags.push(`--test-name-pattern=${SAMPLED_MARK}$`)
+    flags.push(...choosingFlags(context, run))
     const loader = run.label.startsWith('test/') ? [] : [path.join(import.meta.dirname, 'pure.js')]
     const child = await runChild(run.node, [...flags, ...loader, ...run.files.map((file) => compiled(context, file))], {
       cwd: context.root,
-      env: { ...withoutOwnSettings(run.label), ...(run.isWhole ? { [WHOLE_VARIABLE]: '1' } : {}) },
+      env: { ...withoutOwnSettings(run.label), ...(context.isWhole === true ? { [WHOLE_VARIABLE]: '1' } : {}) },
       limitMs: remainingMs,
       priority: context.priority,
       // At the lowest priority a test may get no CPU for a long time.
@@ -160,10 +176,10 @@ function summarise(context: Context, run: TestRun, child: ChildResult, records: 
   const passed = counted.filter((record) => record.outcome === 'passed').length
   const failures = counted.filter((record) => record.outcome === 'failed')
   const skips = counted.filter((record) => record.outcome === 'skipped')
-  const label = run.label + formOf(run)
+  const label = run.label + formOf(context, run)
   const failed: string[] = []
   for (const { file, line = 0, name, detail = 'no reason given' } of failures) {
-    const title = `${file === undefined ? run.label : `${sourceOf(context, file)}:${line}`} ${name}${formOf(run)}`
+    const title = `${file === undefined ? run.label : `${sourceOf(context, file)}:${line}`} ${name}${formOf(context, run)}`
     process.stdout.write(`  FAILED ${title}\n${indent(detail)}\n`)
     // The summary repeats the beginning, because a CI server may show only the end of a long log.
     failed.push([title, ...detail.split('\n').slice(0, REPEATED_LINES)].join('\n         '))
@@ -212,7 +228,7 @@ function timesOf(context: Context, run: TestRun, child: ChildResult, records: re
     times.get(current)!.cpuMs += cpuMs
   }
   return [...times].map(([file, { wallMs, cpuMs }]) => ({
-    file: file + formOf(run),
+    file: file + formOf(context, run),
     wallMs: Math.round(isAlone ? child.ms : wallMs),
     cpuMs: Math.round(cpuMs),
   }))

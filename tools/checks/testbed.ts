@@ -3,7 +3,7 @@ import path from 'node:path'
 import { runChild } from './child.ts'
 import { addResults, type Context, type PartResult } from './part.ts'
 import { isCommand } from './programs.ts'
-import { ALONE, findTestFiles, runEach } from './test-files.ts'
+import { ALONE, filesToRun, findTestFiles, runEach } from './test-files.ts'
 
 const COMMANDS = ['ip', 'tc', 'nft', 'nsenter', 'ping', 'curl']
 
@@ -14,7 +14,7 @@ const PATIENT = [
 ]
 
 export function runTestbedShared(context: Context): Promise<PartResult> {
-  const files = findTestFiles(context, 'test/testbed').filter(isPatient)
+  const files = filesToRun(context, findTestFiles(context, 'test/testbed')).filter(isPatient)
   return whereItCan(context, files, () => runEach(context, files))
 }
 
@@ -23,7 +23,7 @@ export function runTestbedShared(context: Context): Promise<PartResult> {
  * Each takes the next free turn, so that this sequence does not outlast the tests beside it.
  */
 export function runTestbedTimed(context: Context): Promise<PartResult> {
-  const files = findTestFiles(context, 'test/testbed').filter((file) => !isPatient(file))
+  const files = filesToRun(context, findTestFiles(context, 'test/testbed')).filter((file) => !isPatient(file))
   const urgent: Context = { ...context, priority: 'high', expectedMs: () => Infinity }
   return whereItCan(context, files, async () => {
     // The files that run alone ask for their turns together. Later on, each would have to wait for the longest tests to end.

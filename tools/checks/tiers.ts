@@ -1,7 +1,7 @@
 /** The table of the tiers and their parts, and the choice among them by name. */
 import { runOnBinaryNode } from './binary-node.ts'
 import { checkAllScenarios, checkDocs, checkKernels, checkSampleScenarios } from './built.ts'
-import type { Context, Part, PartResult, Stage } from './part.ts'
+import { addResults, type Context, type Part, type PartResult, type Stage } from './part.ts'
 import {
   FEATURES_PROGRAMS,
   INSTALL_PROGRAMS,
@@ -12,7 +12,7 @@ import {
   TESTBED_PROGRAMS,
 } from './programs.ts'
 import { checkComments, checkFormat, checkImports, checkLinks, checkLint, checkLintWithTypes, checkTypes, checkUnused } from './static.ts'
-import { findPureTests, findTestFiles, runEach, runPure, runWhole, SLOW_SUFFIX } from './test-files.ts'
+import { findPureTests, findTestFiles, runEach, runPure, SLOW_SUFFIX } from './test-files.ts'
 import { runTestbedShared, runTestbedTimed } from './testbed.ts'
 
 export interface Tier {
@@ -22,7 +22,7 @@ export interface Tier {
 
 const PURE_LIMIT = { cpuSecs: 5, advice: `Make it cheaper, or let its name end with ${SLOW_SUFFIX}.` }
 const SMOKE_LIMIT = { cpuSecs: 45, advice: 'Make it cheaper, or move some of its tests to test/features.' }
-const CI_LIMIT = { cpuSecs: 180, advice: 'Make it cheaper, split it, or move the cases that only vary others to the release tier.' }
+const CI_LIMIT = { cpuSecs: 90, advice: 'Make it cheaper, or mark the tests that only vary others with variation().' }
 
 const STORM_FILE = 'test/storm/storm.test.ts'
 const SSH_STORM_FILE = 'test/storm/ssh/ssh-storm.test.ts'
@@ -83,6 +83,17 @@ const TESTBED: Tier = {
   ],
 }
 
+/** The tiers of CI that have a subject. All parts of such a tier need the same programs. */
+const SUBJECTS: readonly Tier[] = [
+  STORM,
+  tierOf({ ...folderPart('features', 'each feature, with real agents', 'shared'), programs: FEATURES_PROGRAMS }),
+  tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'shared')),
+  tierOf({ ...folderPart('interop', 'other programs and older versions', 'shared'), programs: INTEROP_PROGRAMS }),
+  tierOf({ ...folderPart('install', 'the npm package and the executable', 'shared'), programs: INSTALL_PROGRAMS, needsTypes: true }),
+  TESTBED,
+  tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'shared'), programs: KUBERNETES_PROGRAMS }),
+]
+
 /** Its parts vary the checks of other tiers: more cases, other versions, other packages. */
 const RELEASE: Tier = {
   name: 'release',
@@ -90,11 +101,11 @@ const RELEASE: Tier = {
     { name: 'whole-sim', title: 'all simulated scenarios', stage: 'background', run: checkAllScenarios },
     {
       name: 'whole-tests',
-      title: 'all cases of the sampled tests',
-      stage: 'release',
-      programs: STORM_PROGRAMS,
-      run: (context) => runWhole(context, [...findPureTests(context), ...findTestFiles(context, 'test')]),
+      title: 'all cases and variations of the quick and slow tiers',
+      stage: 'whole',
+      run: (context) => runEach({ ...context, isWhole: true }, [...findPureTests(context), ...findTestFiles(context, 'test/smoke')]),
     },
+    ...SUBJECTS.map(wholePart),
     stormPart('sabotage', 'further storms, in which each check must fire', 'release', (file) => SABOTAGE_FILES.includes(file)),
     { name: 'binary-node', title: "the binary's version of Node", stage: 'release', run: runOnBinaryNode },
     {
@@ -108,18 +119,7 @@ const RELEASE: Tier = {
   ],
 }
 
-export const TIERS: readonly Tier[] = [
-  QUICK,
-  SLOW,
-  STORM,
-  tierOf({ ...folderPart('features', 'each feature, with real agents', 'shared'), programs: FEATURES_PROGRAMS }),
-  tierOf(folderPart('faults', 'kills, full disks and hostile peers', 'shared')),
-  tierOf({ ...folderPart('interop', 'other programs and older versions', 'shared'), programs: INTEROP_PROGRAMS }),
-  tierOf({ ...folderPart('install', 'the npm package and the executable', 'shared'), programs: INSTALL_PROGRAMS, needsTypes: true }),
-  TESTBED,
-  tierOf({ ...folderPart('kubernetes', 'the chart on real kubelets', 'shared'), programs: KUBERNETES_PROGRAMS }),
-  RELEASE,
-]
+export const TIERS: readonly Tier[] = [QUICK, SLOW, ...SUBJECTS, RELEASE]
 
 /** Names that stand for several tiers or parts. */
 export const SETS: Readonly<Record<string, readonly string[]>> = {
@@ -149,6 +149,14 @@ export function namesLeftOut(chosen: ReadonlySet<Part>): string[] {
 
 function tierOf(part: Part): Tier {
   return { name: part.name, parts: [part] }
+}
+
+/** The variations of a tier, and all cases of its sampled tests. */
+function wholePart({ name, parts }: Tier): Part {
+  const { fileLimit: _fileLimit, ...first } = parts[0]!
+  const run = async (context: Context): Promise<PartResult> =>
+    addResults(await Promise.all(parts.map((part) => part.run({ ...context, isWhole: true }))))
+  return { ...first, name: `whole-${name}`, title: `all cases and variations of ${name}`, stage: 'whole', run }
 }
 
 /** The tests in test/NAME, each file in a process of its own. */

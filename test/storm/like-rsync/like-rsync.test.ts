@@ -10,14 +10,14 @@ import { chownSync, existsSync, mkdirSync } from 'node:fs'
 import { test, type TestContext } from 'node:test'
 import { HAZARD_CODES } from '#src/core/lib/hazards/hazard-table.js'
 import { Random } from '#src/core/lib/random.js'
-import { casesOf, sampled } from '#src/core/lib/testing/sampling.js'
+import { casesOf, IS_WHOLE, sampled } from '#src/core/lib/testing/sampling.js'
 import { tally } from '../report.ts'
 import { RandomEdits, removeEntry } from './random-edits.ts'
 import { flagsText } from './random-flags.ts'
 import { randomSend } from './random-sends.ts'
 import { NEEDS, NOBODY, startPair, TwinSites, type AgentPair } from './twin-sites.ts'
 
-const SEEDS = (process.env['RSYNC_SEEDS'] ?? '1,2,3').split(',').flatMap((range) => {
+const SEEDS = (process.env['RSYNC_SEEDS'] ?? (IS_WHOLE ? '1,2,3' : '1,2')).split(',').flatMap((range) => {
   const [first = NaN, last = first] = range.split('-').map(Number)
   assert.ok(Number.isInteger(first) && last >= first, `RSYNC_SEEDS has ${range}, which is neither a number nor a range such as 100-120`)
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)

@@ -1,6 +1,6 @@
 /**
- * Exhaustive tests take a sample of their cases, usually a tenth, so that CI is quick. The release tier's part `whole-tests` finds these
- * tests by their titles, and repeats them with all cases. `TEST_WHOLE=1` does that by hand.
+ * Keeps CI short in two ways. An exhaustive test takes a sample of its cases, usually a tenth, and a variation is left out. The runner
+ * knows both by their titles, and the release tier runs them whole. `TEST_WHOLE=1` does that by hand.
  */
 import { Random } from '../random.ts'
 
@@ -12,9 +12,28 @@ export const WHOLE_VARIABLE = 'TEST_WHOLE'
 /** The end of a sampled test's title. */
 export const SAMPLED_MARK = ' #sampled'
 
-const SHARE = process.env[WHOLE_VARIABLE] === undefined ? 0.1 : 1
+/** The end of a variation's title. */
+export const VARIATION_MARK = ' #variation'
 
-/** The title of a test that uses a function below. The test must be at the top level of its file, and have no subtests. */
+/** Whether this run takes all cases and all variations. */
+export const IS_WHOLE: boolean = process.env[WHOLE_VARIABLE] !== undefined
+
+const SHARE = IS_WHOLE ? 1 : 0.1
+
+/**
+ * The title of a test or subtest that only varies what CI checks: another size, engine or way. No test of CI may depend on its effects.
+ * Call it in the test file itself, because the release tier searches those for the call.
+ */
+export function variation(title: string): string {
+  return title + VARIATION_MARK
+}
+
+/** The same for the tests of a loop, some of which stay in CI. */
+export function variationIf(isVariation: boolean, title: string): string {
+  return isVariation ? variation(title) : title
+}
+
+/** The title of a test that uses `IS_WHOLE` or a function below. The test must be at the top level of its file. */
 export function sampled(title: string): string {
   return title + SAMPLED_MARK
 }
@@ -26,7 +45,7 @@ export function casesOf(count: number, least: number = 1): number {
 
 /** The step from one case to the next, where their number is not known beforehand. A whole run takes every case. */
 export function strideOf(inSample: number): number {
-  return SHARE === 1 ? 1 : inSample
+  return IS_WHOLE ? 1 : inSample
 }
 
 /** The cases that this run takes, in their order. */

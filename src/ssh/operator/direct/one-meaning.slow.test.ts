@@ -11,7 +11,7 @@ import { wordedFailure } from '../../../agent/base/output-failure.ts'
 import { openTree } from '../../../agent/transfer/data-plane/publishing/tree-source.ts'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { Random } from '../../../core/lib/random.ts'
-import { casesOf, sampled } from '../../../core/lib/testing/sampling.ts'
+import { casesOf, sampled, variationIf } from '../../../core/lib/testing/sampling.ts'
 import { DeliveredRecords } from '../../../outputs/delivered.ts'
 import { sourceIdOf } from '../../../outputs/hazards/source-lineage.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
@@ -34,7 +34,7 @@ type Way = 'agent' | 'direct' | 'both'
 
 for (const tools of ['gnu', 'busybox', 'bsd', 'least'] as const)
   test(
-    sampled(`both ways give the same trees, rights and counts on a host with the tools ${tools}`),
+    variationIf(tools !== 'gnu', sampled(`both ways give the same trees, rights and counts on a host with the tools ${tools}`)),
     { skip: skipWithout(tools) },
     async (t) => {
       const counts = { direct: 0, relayed: 0 }

@@ -4,6 +4,7 @@ import { createCipheriv } from 'node:crypto'
 import { appendFileSync, closeSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '../../../../core/lib/testing/sampling.ts'
 import { averageChunkBytes, buildSealed, Chunker, toHex } from '../../../../core/content/index.ts'
 import { fail } from '../../../base/errors.ts'
 import { until } from '../../../base/testing/test-time.ts'
@@ -149,7 +150,7 @@ test("a large file gets the reference's chunks, travels in lanes, and leaves no 
   assert.ok(sent!.links[0]!.tcp!.packets > (0.75 * BYTES.length) / 65_536, JSON.stringify(sent))
 })
 
-test('nodes that are short of cores start no lanes, and the sender does not read its file twice', async (t) => {
+test(variation('nodes that are short of cores start no lanes, and the sender does not read its file twice'), async (t) => {
   const bed = new Bed(t)
   t.mock.getter(SessionLanes.prototype, 'wouldPay', () => false)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
@@ -247,7 +248,7 @@ test('wrong bytes in a lane are not written, and their sender is dropped, checks
   await fetching
 })
 
-test('when a connection of a lane breaks, the link ends, and the content arrives on the next link', { skip }, async (t) => {
+test(variation('when a connection of a lane breaks, the link ends, and the content arrives on the next link'), { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket } = await bed.publish(origin)
@@ -265,7 +266,7 @@ test('when a connection of a lane breaks, the link ends, and the content arrives
   await bed.requireCopy(receiver, ticket)
 })
 
-test('the link carries the content alone if the receiver knows no lanes, or cannot be dialled for them', { skip }, async (t) => {
+test(variation('the link carries the content alone if the receiver knows no lanes, or cannot be dialled for them'), { skip }, async (t) => {
   const bed = new Bed(t, SHORT_BYTES)
   const [origin, older, walled] = await Promise.all([bed.node('origin'), bed.node('older'), bed.node('walled')])
   const { ticket } = await bed.publish(origin)
@@ -284,7 +285,7 @@ test('the link carries the content alone if the receiver knows no lanes, or cann
   assert.deepEqual(facts.at(-1)!.lanes!.obstacles, [{ peer: 'walled', reason: 'failed' }])
 })
 
-test('the link carries the content alone if the sender or the receiver cannot start a thread', { skip }, async (t) => {
+test(variation('the link carries the content alone if the sender or the receiver cannot start a thread'), { skip }, async (t) => {
   const bed = new Bed(t, SHORT_BYTES)
   const [origin, first, second] = await Promise.all([bed.node('origin'), bed.node('first'), bed.node('second')])
   const { ticket, sealed } = await bed.publish(origin)
@@ -305,7 +306,7 @@ test('the link carries the content alone if the sender or the receiver cannot st
   assert.match(origin.logged.join('\n'), /^the lanes with second do not work.*no thread.*$/)
 })
 
-test('a receiver that leaves midway keeps its link, frees the window, and later gets only the rest', { skip }, async (t) => {
+test(variation('a receiver that leaves midway keeps its link, frees the window, and later gets only the rest'), { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket } = await bed.publish(origin)
@@ -324,7 +325,7 @@ test('a receiver that leaves midway keeps its link, frees the window, and later 
   assert.deepEqual([link.isClosed, origin.logged, receiver.logged], [false, [], []])
 })
 
-test('a lane that crashes or hangs fails its transfer, and the next try gets new lanes', { skip }, async (t) => {
+test(variation('a lane that crashes or hangs fails its transfer, and the next try gets new lanes'), { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket, sealed } = await bed.publish(origin)
@@ -346,7 +347,7 @@ test('a lane that crashes or hangs fails its transfer, and the next try gets new
   await until(() => stuck.node.stats()['swarm.lanes'] === 0)
 })
 
-test('a receiver whose lane hangs in a write waits for its disk, and names the disk when it gives up', { skip }, async (t) => {
+test(variation('a receiver whose lane hangs in a write waits for its disk, and names the disk when it gives up'), { skip }, async (t) => {
   const bed = new Bed(t)
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
   const { ticket } = await bed.publish(origin)
@@ -364,7 +365,7 @@ test('a receiver whose lane hangs in a write waits for its disk, and names the d
   await failing
 })
 
-test('rate limits count the bytes of all lanes, and under a low limit a content stays on its link', { skip }, async (t) => {
+test(variation('rate limits count the bytes of all lanes, and under a low limit a content stays on its link'), { skip }, async (t) => {
   const bed = new Bed(t)
   const rate = 100_000_000
   const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver', { downloadRateBytesPerSec: rate })])

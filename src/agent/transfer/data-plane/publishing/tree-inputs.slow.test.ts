@@ -6,6 +6,7 @@ import * as fs from 'node:fs'
 import os from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { variation } from '../../../../core/lib/testing/sampling.ts'
 import { partPath } from '../../../../outputs/stage-name.ts'
 import { maxEntriesInMemory } from '../../../base/directory-memory.ts'
 import { until } from '../../../base/testing/test-time.ts'
@@ -79,7 +80,7 @@ test('a new version has the id of the whole directory, and the receiver copies n
   assert.deepEqual([fresh.contentId, fresh.ticket.swarmId === contentId], [contentId, false])
 })
 
-test("each first delivery of a process ends with the bytes in the destination's files alone", async (t) => {
+test(variation("each first delivery of a process ends with the bytes in the destination's files alone"), async (t) => {
   for (const bed of [await openBed(t), await openBed(t)]) {
     const { contentId } = await bed.deliver()
     const { path } = (await bed.receiver.node.contents.content(contentId))!
@@ -98,7 +99,7 @@ test('a directory of more files than the sender can hold open may be replaced an
   assertHas(await bed.output(contentId), { written: FILES })
 })
 
-test('a version can still be fetched when the next one has been published', async (t) => {
+test(variation('a version can still be fetched when the next one has been published'), async (t) => {
   const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()
   bed.write(FILES)
@@ -125,7 +126,7 @@ test('files are staged while they are fetched, and are removed if the order ends
   }
 })
 
-test('a stage needs ample room, also on a disk that compresses, and gives way to another content', async (t) => {
+test(variation('a stage needs ample room, also on a disk that compresses, and gives way to another content'), async (t) => {
   const bed = await openBed(t)
   const { contents } = bed.receiver.node
   const { ticket, contentId } = await bed.publish()
@@ -175,7 +176,7 @@ test('a look-ahead is used only by its own order, while it is recent, and before
   }
 })
 
-test('a file that gets its former bytes back costs no second look at the destination', async (t) => {
+test(variation('a file that gets its former bytes back costs no second look at the destination'), async (t) => {
   const bed = await openBed(t)
   const [file, former] = [join(bed.site, '2/2'), randomBytes(200_000)]
   fs.writeFileSync(file, former)
@@ -256,7 +257,7 @@ test('a version that was fetched but never written is fetched again once another
   assertHas((await bed.receiver.node.contents.output(second.contentId, bed.dest, { overwrite: true })).files, { written: 1 })
 })
 
-test('files that another program has put at the destination are the base of the first delivery', async (t) => {
+test(variation('files that another program has put at the destination are the base of the first delivery'), async (t) => {
   const bed = await openBed(t)
   fs.cpSync(bed.site, bed.dest, { recursive: true })
   bed.write(600, 3)
@@ -265,7 +266,7 @@ test('files that another program has put at the destination are the base of the 
   assert.deepEqual([written, unchanged], [1, FILES - 1])
 })
 
-test('a batch that hangs in a call of the disk fails its output, and the next output gets a new thread', async (t) => {
+test(variation('a batch that hangs in a call of the disk fails its output, and the next output gets a new thread'), async (t) => {
   const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()
   await bed.fetch(ticket)
@@ -292,7 +293,7 @@ test('a batch that hangs in a call of the disk fails its output, and the next ou
   assertHas(await bed.output(contentId), { written: FILES })
 })
 
-test('each end refuses a directory that its memory cannot hold, and takes one that just fits', async (t) => {
+test(variation('each end refuses a directory that its memory cannot hold, and takes one that just fits'), async (t) => {
   const bed = await openBed(t)
   const { contents } = bed.receiver.node
   const { ticket, contentId } = await bed.publish()
@@ -317,7 +318,7 @@ test('each end refuses a directory that its memory cannot hold, and takes one th
   assertHas(await bed.output(contentId), { written: FILES })
 })
 
-test('a receiver refuses more changes in place than its memory can hold, but takes them with --replace', async (t) => {
+test(variation('a receiver refuses more changes in place than its memory can hold, but takes them with --replace'), async (t) => {
   const bed = await openBed(t)
   const { contents } = bed.receiver.node
   await bed.deliver()

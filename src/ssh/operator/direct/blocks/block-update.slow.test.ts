@@ -5,6 +5,7 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { variation, variationIf } from '../../../../core/lib/testing/sampling.ts'
 import { fail } from '../../../../agent/base/errors.ts'
 import { randomBytes } from '../../../../agent/transfer/store/testing/store-fixture.ts'
 import { SendingPace } from '../../../shared/sending-pace.ts'
@@ -51,14 +52,18 @@ async function update(host: LocalHost, older: Buffer, newer: Buffer, wish = ALWA
 }
 
 for (const tools of ['gnu', 'busybox', 'bsd'] as const)
-  test(`with ${tools}, only the changed blocks of a file in a directory travel`, { skip: skipWithout(tools) }, async (t) => {
-    const host = new LocalHost(t, tools)
-    // Debian builds BusyBox without these two.
-    for (const tool of ['split', 'cksum']) host.fake(tool, 'real "$@"')
-    const { receivedBytes, difference, noDifference } = await update(host, OLDER, edited(OLDER), ALWAYS, 'app/lib/data')
-    assert.ok(receivedBytes < 20_000, String(receivedBytes))
-    assert.deepEqual([difference?.rebuiltBytes, noDifference], [edited(OLDER).length, undefined])
-  })
+  test(
+    variationIf(tools !== 'gnu', `with ${tools}, only the changed blocks of a file in a directory travel`),
+    { skip: skipWithout(tools) },
+    async (t) => {
+      const host = new LocalHost(t, tools)
+      // Debian builds BusyBox without these two.
+      for (const tool of ['split', 'cksum']) host.fake(tool, 'real "$@"')
+      const { receivedBytes, difference, noDifference } = await update(host, OLDER, edited(OLDER), ALWAYS, 'app/lib/data')
+      assert.ok(receivedBytes < 20_000, String(receivedBytes))
+      assert.deepEqual([difference?.rebuiltBytes, noDifference], [edited(OLDER).length, undefined])
+    },
+  )
 
 test('a slow link makes a comparison without a flag, and off makes none', GNU, async (t) => {
   const slow = { pace: new SendingPace(MIB) }
@@ -68,7 +73,7 @@ test('a slow link makes a comparison without a flag, and off makes none', GNU, a
 })
 
 for (const level of [6, 9])
-  test(`a gzip file of level ${level} is compared unpacked, and keeps its own header`, GNU, async (t) => {
+  test(variationIf(level === 9, `a gzip file of level ${level} is compared unpacked, and keeps its own header`), GNU, async (t) => {
     const newer = packed(edited(TEXT), level)
     newer.writeUInt32LE(1_700_000_000, 4)
     const { receivedBytes } = await update(new LocalHost(t), packed(TEXT, level), newer)
@@ -85,13 +90,13 @@ test("a gzip file that the host's gzip packs in another way is not sent unpacked
   assert.deepEqual([receivedBytes, noDifference], [newer.length, 'unlike'])
 })
 
-test('a gzip file whose first megabytes have changed is still compared', GNU, async (t) => {
+test(variation('a gzip file whose first megabytes have changed is still compared'), GNU, async (t) => {
   const [older, newer] = ['one', 'two'].map((seed) => packed(Buffer.concat([Buffer.from(noise(seed, MIB).toString('hex')), TEXT])))
   const { receivedBytes } = await update(new LocalHost(t), older!, newer!)
   assert.ok(receivedBytes < newer!.length / 2, String(receivedBytes))
 })
 
-test('the next try of a gzip file reuses the unpacked bytes that have arrived', GNU, async (t) => {
+test(variation('the next try of a gzip file reuses the unpacked bytes that have arrived'), GNU, async (t) => {
   const [host, added] = [new LocalHost(t), Buffer.from(noise('added', 2 * MIB).toString('hex'))]
   const newer = packed(Buffer.concat([TEXT, added]))
   prepare(host, packed(TEXT), newer, 'data')
@@ -107,19 +112,23 @@ test('the next try of a gzip file reuses the unpacked bytes that have arrived', 
   assert.ok(fs.readFileSync(host.at('data')).equals(newer))
 })
 
-test('room for one copy of the older version is enough', GNU, async (t) => {
+test(variation('room for one copy of the older version is enough'), GNU, async (t) => {
   const host = new LocalHost(t)
   host.fake('df', 'echo /dev/sda 9000 4700 4300 52% /')
   assert.ok((await update(host, OLDER, edited(OLDER))).receivedBytes < 30_000)
 })
 
 for (const tool of ['tar', 'xargs'])
-  test(`if the disk fills up under ${tool}, the blocks give way, and the file travels whole`, GNU, async (t) => {
-    const host = new LocalHost(t)
-    host.fake(tool, 'case $1 in cat | -xmof) echo No space left on device >&2; exit 1; esac; real "$@"')
-    const { noDifference, reusedBytes } = await update(host, OLDER, edited(OLDER))
-    assert.deepEqual([noDifference, reusedBytes], ['no-room', 0])
-  })
+  test(
+    variationIf(tool !== 'tar', `if the disk fills up under ${tool}, the blocks give way, and the file travels whole`),
+    GNU,
+    async (t) => {
+      const host = new LocalHost(t)
+      host.fake(tool, 'case $1 in cat | -xmof) echo No space left on device >&2; exit 1; esac; real "$@"')
+      const { noDifference, reusedBytes } = await update(host, OLDER, edited(OLDER))
+      assert.deepEqual([noDifference, reusedBytes], ['no-room', 0])
+    },
+  )
 
 test('a file of several gzip members arrives as it is', GNU, async (t) => {
   const second = packed(Buffer.from(noise('second', 2 * MIB).toString('hex')))
@@ -140,7 +149,7 @@ for (const [reason, spoil] of Object.entries(FAULTS))
     assert.deepEqual([difference, noDifference, reusedBytes], [undefined, reason, 0])
   })
 
-test('of an unrelated file the host reads only a sample', GNU, async (t) => {
+test(variation('of an unrelated file the host reads only a sample'), GNU, async (t) => {
   const host = new LocalHost(t)
   host.fake('cksum', `echo $# >>"${host.at('summed')}"; real "$@"`)
   assert.equal((await update(host, OLDER, noise('other', 2 * MIB))).noDifference, 'unlike')
