@@ -93,8 +93,7 @@ function commandText(command: Command, describedAt: Map<string, string>): string
   }
   const own = byCommand.get(nameOf(command))
   const borrowed = [...byCommand].filter(([name]) => name !== nameOf(command)).map(([name, shared]) => borrowedText(name, shared))
-  const hasMore = ownOptions(command).length < command.options.length
-  const more = hasMore ? '\n\nAnd a flag for each option of [configuration.md](configuration.md).' : ''
+  const more = command.name() === 'agent' ? '\n\nAnd a flag for each option of [configuration.md](configuration.md).' : ''
   return [
     `## ${nameOf(command)}`,
     ...(command.registeredArguments.length === 0 ? [] : [`\`${usageOf(command).replace(' [options]', '')}\``]),

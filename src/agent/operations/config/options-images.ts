@@ -82,7 +82,7 @@ export const IMAGE_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'FILE',
     summary: 'file with the token that registries must present at preheat-bind',
-    doc: 'A secret that must come with each request, in the header "Authorization: Bearer TOKEN" or as the password of any user; in Harbor it is the OAuth token of the instance. Surrounding white space is ignored. Without it every process of this machine may order images.',
+    doc: 'A secret that must come with each request, in the header "Authorization: Bearer TOKEN" or as the password of any user; in Harbor it is the OAuth token of the instance. Surrounding white space is ignored. Without it, an unsecured agent takes orders only from root and its own user.',
   },
   preheatTo: {
     key: 'preheat-to',

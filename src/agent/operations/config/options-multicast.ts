@@ -6,7 +6,7 @@ export const MULTICAST_OPTIONS = {
     kind: 'boolean',
     default: { computed: 'true unless bind is a loopback address' },
     summary: 'use multicast where the network carries it; --no-multicast for never',
-    doc: 'Whether this node may use multicast for data that goes to several members. Setting it to true explicitly also changes the default of multicast-use to always. Small beacons find out which members multicast reaches. The others are served by the swarm automatically, so there is seldom a reason to turn this off. Do so where the beacons (about 50 small packets a second in a whole LAN) are unwanted. polycast doctor shows where multicast gets through.',
+    doc: 'Whether this node may use multicast for data that goes to several members. Setting it to true explicitly also changes the default of multicast-use to always. Small beacons find out which members multicast reaches. The others are served by the swarm automatically, so there is seldom a reason to turn this off. Do so where the beacons (up to about 22 small packets a second in a whole LAN) are unwanted. polycast doctor shows where multicast gets through.',
   },
   multicastUse: {
     key: 'multicast-use',

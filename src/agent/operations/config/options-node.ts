@@ -129,7 +129,7 @@ export const ADDRESS_OPTIONS = {
     default: { computed: 'bind where that is a loopback address, else 127.0.0.1' },
     placeholder: 'IP',
     summary: 'address of the HTTP API; beyond loopback only in a secured cluster',
-    doc: 'The address that the HTTP API listens on. In a secured cluster (polycast init) it may be any: other machines are answered over TLS, at https://, and everybody has to show a token; programs of this machine may still use http://. Otherwise only loopback addresses are allowed, even with insecure: the API then has no authentication, and any caller can read any file that the agent can. To reach it from elsewhere, forward the port with ssh -L.',
+    doc: 'The address that the HTTP API listens on. In a secured cluster (polycast init) it may be any: other machines are answered over TLS, at https://, and everybody has to show a token; programs of this machine may still use http://. Otherwise only loopback addresses are allowed, even with insecure, because the API then has no TLS. To reach it from elsewhere, forward the port with ssh -L.',
   },
   apiAliases: {
     key: 'api-aliases',
@@ -148,7 +148,7 @@ export const ADDRESS_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address at which other machines may read metrics and checks',
-    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. It reveals how much this node sends, receives and holds, but no names or tags. Without it there is no such port.',
+    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. It reveals how much this node sends, receives and holds, and the destinations of standing releases. Without it there is no such port.',
   },
 } as const
 
