@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
+import type { KeyReport } from '#src/agent/cluster/gossip/gossip-schemas.js'
 import { GossipSockets } from '#src/agent/cluster/gossip/gossip-sockets.js'
 import { startSerfNode, type SerfNode } from '#src/agent/cluster/gossip/node/serf-node.js'
 import { decodeSerfMessage, encodeSerfMessage } from '#src/core/gossip/codec/serf-codec.js'
@@ -68,6 +69,9 @@ test('only seeds and admin tokens run the handlers of others, and retire them', 
   await all.test('each receiver decides by its own option', async () => {
     const told = await run(open, 3, 'event', 'member', '--report', ...PATIENT)
     assert.match(told, /^seed, web: .*open is neither a seed nor a token/m)
+    await until('a plain event names the members that refuse it', async () =>
+      /^seed, web: .*open is neither a seed nor a token/m.test(await run(open, 3, 'event', 'member')),
+    )
     assert.match(await run(open, 3, 'query', 'who', ...PATIENT), /^open: asked by open\.\nseed, web: .*was refused/m)
     assert.deepEqual(
       ['seed', 'web', 'open'].map((name) => callsAt(name).at(-1)),
@@ -101,13 +105,19 @@ test('only seeds and admin tokens run the handlers of others, and retire them', 
   })
 
   await all.test("an answer in another member's name is dropped, and that of a Serf member counts", async (t) => {
-    const forger = await startForger(t, keys, 'web')
+    const ownKey = Buffer.alloc(32, 1)
+    const forger = await startForger(t, [...keys, ownKey], 'web')
     t.after(() => forger.close())
     await forger.join(seed.gossip)
     await until('the answers of the forger and of its victim have come', async () => {
       const { stdout } = await seed.cli('query', 'who', '--timeout', '1s')
       assert.doesNotMatch(stdout, /^web: forged$/m)
       return /^forger: forged$/m.test(stdout) && /^web: asked by seed\.$/m.test(stdout)
+    })
+    await until('all have listed their keys', async () => {
+      const report = await seed.api<KeyReport>('GET', '/v1/keys')
+      assert.notEqual(report.keys[ownKey.toString('base64')], 2)
+      return report.responses === 4 && report.keys[ownKey.toString('base64')] === 1
     })
     await forger.leave()
   })

@@ -37,6 +37,7 @@ test(
       assert.match(stdout, /"name": ?"old",\s*"outcome": ?"done"/)
     }
     assert.match((await today.cli('query', 'q', 'x'.repeat(800), '--to', 'old', ...PATIENT)).stdout, /^old: +801$/m)
+    await until('the unsigned list of keys counts', async () => (await today.api<{ responses: number }>('GET', '/v1/keys')).responses === 2)
     assert.match((await old.cli('event', 'e', '--report', ...PATIENT)).stdout, /^today: .*nobody has signed it/m)
 
     for (const [sender, receiver] of [

@@ -13,7 +13,7 @@ import type { ArgumentsOf, MethodName, ResultOf } from '../../base/threads/threa
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import { matches, parseSelector } from '../membership/selector.ts'
 import { pause } from '../../base/waiting.ts'
-import { PROTOCOL } from '../membership/protocol.ts'
+import { hasFeature, PROTOCOL } from '../membership/protocol.ts'
 import { isKey } from '../../../core/gossip/codec/keyring.ts'
 import { DEFAULT_BROADCAST_SETTINGS } from '../../../core/gossip/broadcast/broadcast-types.ts'
 import { OWN_PREFIX, type KeyOperation } from '../../../core/gossip/serf/internal-queries.ts'
@@ -109,8 +109,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   readonly standing: Listeners<StandingOutput> = new Listeners()
   /** Whether one of this node's handlers matches. The agent sets this when it starts them. */
   hasHandler: (key: EventKey) => boolean = () => false
-  /** Records retirements where they cannot be forged. The agent sets this before the start. */
-  inventory: { retire(name: string): Promise<void>; retireSelf(): Promise<boolean> } | undefined
+  /** The seeds' records of the machines, which gossip cannot forge. The agent sets this before the start. */
+  inventory:
+    | { retire(name: string): Promise<void>; retireSelf(): Promise<boolean>; isSerfAgent(name: string): Promise<boolean> }
+    | undefined
   readonly #options: StartGossipOptions
   readonly #gate: EventGate | undefined
   readonly #replyProofs: ReplyProofs | undefined
@@ -173,9 +175,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       }),
     })
     this.#gate = options.signatures && new EventGate(options.signatures, name, options.log)
-    this.#replyProofs = options.signatures && new ReplyProofs(options.signatures)
+    this.#replyProofs = options.signatures && new ReplyProofs(options.signatures, (member) => this.#isUnableToSign(member))
     this.#reported = new ReportedEvents({
       hasHandler: (event) => this.hasHandler({ type: 'user', name: event }),
+      isWanted: (event) => this.#isWanted(event),
       clock: systemClock,
       gossip: this,
       deliver: (event) => this.#userEvents.call(event),
@@ -405,7 +408,8 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     this.#checkSender(options.signer, options.to === undefined ? [] : queryFilters(options.to))
     if (options.to !== undefined) return this.#reported.send(name, payload, options.to, options)
     const report = await this.#sendToAll(name, payload, options)
-    return report === undefined ? undefined : this.#reported.complete(name, report, options)
+    if (report !== undefined) return this.#reported.complete(name, report, options)
+    return this.#gate?.mayBeRefused(options.signer) === true ? this.#reported.refusals(name, options) : undefined
   }
 
   async #sendToAll(name: string, payload: Uint8Array, options: EventOptions): Promise<EventReport | undefined> {
@@ -441,9 +445,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     const { proof: _proof, isRepeat, ...event } = arrived
     const note = (outcome: HandlerOutcome): void => this.noteOutcome({ ...event, sender: undefined }, Promise.resolve(outcome))
     if (this.#gate === undefined) return isRepeat ? undefined : this.#deliver(event)
-    // The event handlers are one of the listeners.
-    if (event.name !== PAYLOAD_EVENT && this.#userEvents.count <= 1 && !this.hasHandler({ type: 'user', name: event.name }))
-      return note({ result: 'no-handler' })
+    if (event.name !== PAYLOAD_EVENT && !this.#isWanted(event.name)) return note({ result: 'no-handler' })
     const admission = await this.#gate.admit(arrived)
     if (admission.isAdmitted) return this.#deliver({ ...event, sender: admission.sender })
     if (admission.outcome === undefined) return
@@ -451,15 +453,22 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
     note(admission.outcome)
   }
 
+  /** Whether a handler or a program waits for the events of this name. The event handlers are one of the listeners. */
+  #isWanted(name: string): boolean {
+    return this.#userEvents.count > 1 || this.hasHandler({ type: 'user', name })
+  }
+
   #deliver(event: UserEventRecord): void {
     if (this.#largeEvents?.take(event) !== true) this.#userEvents.call(event)
   }
 
   async #queryArrived(arrived: ArrivedQuery): Promise<void> {
-    const { filters: _filters, proof: _proof, replyTo, serial, ...query } = arrived
+    const { filters: _filters, proof: _proof, replyTo, serial, internal, ...query } = arrived
     if (serial !== undefined) this.#replyProofs?.noteQuery(query.id, arrived, serial)
     const ackProof = this.#replyProofs?.sign(query.id, 'ack', new Uint8Array(0))
     if (ackProof !== undefined) this.#thread?.remote.tell('acknowledge', query.id, ackProof)
+    // An answer fails only if it comes too late.
+    if (internal !== undefined) return internal.answer && this.respond(query.id, internal.answer).catch(() => undefined)
     // Reporting the outcome fails only if the worker has ended. The sender then gets no answer.
     const explain = (outcome: HandlerOutcome): Promise<void> => this.explainOutcome(query.id, outcome).catch(() => undefined)
     const admit = async (): Promise<Admission> =>
@@ -510,13 +519,24 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       counts[type === 'ack' ? 'acks' : 'responses']++
       onReply(type === 'ack' ? { type, from } : { type, from, payload: bytes })
     }
-    const filter = proof && this.#replyProofs?.filter(signed, (member) => this.#members.get(member)?.protocol, count)
+    const filter = this.#replyProofs?.filter(signed, count)
     const open = proof && { proof, signAgain: () => this.#gate!.sign({ ...signed, replyTo: this.#replyTo }, signer, proof) }
     if (open !== undefined && this.#options.worker.isOutbound === true) this.#openQueries.add(open)
-    const query = { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }
+    const query = { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof, wantsProofs: filter !== undefined }
     await this.#call('query', query, filter?.take ?? count, signal).finally(() => open && this.#openQueries.delete(open))
     await filter?.settled()
     return counts
+  }
+
+  get isCheckingReplies(): boolean {
+    return this.#replyProofs?.isChecking === true
+  }
+
+  /** Gossip only says which members are worth asking. An older agent confirms its age over a link, and a seed vouches for a Serf agent. */
+  async #isUnableToSign(name: string): Promise<boolean> {
+    const member = this.#members.get(name)
+    if (member === undefined || hasFeature(member.protocol, 'signed-replies')) return false
+    return (await (member.isPolycast ? this.#options.signatures?.askIsOld(name) : this.inventory?.isSerfAgent(name))) === true
   }
 
   onQuery(listener: (query: IncomingQuery) => void): () => void {
@@ -636,7 +656,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
         return this.#memberChanged(message.event)
       case 'recalled': {
         const member = this.#copies.keep(message.member)
-        this.#replyProofs?.noteMember(member)
+        this.#replyProofs?.noteChange(member.name)
         this.#members.set(member.name, member)
         return this.#changes.call(this.#asMember(member))
       }
@@ -697,7 +717,7 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
   #memberChanged(event: MemberEvent): void {
     const { change } = event
     const member = this.#copies.keep(event.member)
-    this.#replyProofs?.noteMember(member)
+    this.#replyProofs?.noteChange(member.name)
     if (change === 'reaped') {
       this.#members.delete(member.name)
       this.#versions.forget(member.name)

@@ -429,7 +429,18 @@ export class GossipNode {
         const serial = (flags & QUERY_FLAGS.proof) === 0 ? {} : { serial: serialOf(output.query) }
         return this.#outbox.post({
           type: 'query',
-          query: { id: output.request, name, payload, from: sourceNode, time, deadlineAt, wantsOutcome, ...signed, ...serial },
+          query: {
+            id: output.request,
+            name,
+            payload,
+            from: sourceNode,
+            time,
+            deadlineAt,
+            wantsOutcome,
+            ...signed,
+            ...serial,
+            internal: output.internal,
+          },
         })
       }
       case 'query-ack':

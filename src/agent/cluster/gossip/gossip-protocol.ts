@@ -77,7 +77,12 @@ export type OutgoingQuery = Omit<Extract<GossipInput, { type: 'query' }>, 'type'
 export type ArrivedEvent = UserEventRecord & { readonly proof?: Uint8Array | undefined; readonly isRepeat?: true | undefined }
 
 /** A query as it has come. `replyTo` is the address that its answers go to. It has a `serial` if its replies are to be signed. */
-export type ArrivedQuery = IncomingQuery & Pick<Query, 'filters' | 'proof'> & { readonly replyTo: string; readonly serial?: string }
+export interface ArrivedQuery extends IncomingQuery, Pick<Query, 'filters' | 'proof'> {
+  readonly replyTo: string
+  readonly serial?: string
+  /** Set for one of Serf's own queries. The worker has made its answer, which only needs a signature. */
+  readonly internal?: { readonly answer: Uint8Array | undefined } | undefined
+}
 
 /** A reply as it has come. The payload of an acknowledgement is empty, and that of an outcome is still encoded. */
 export interface ArrivedReply {

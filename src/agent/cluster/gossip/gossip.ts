@@ -142,7 +142,7 @@ export interface Gossip extends Membership {
   /**
    * Sends an event to all members; a large payload goes by the swarm. Resolves once it is on its way, or with the report if one is wanted.
    * Rejects with `bad-request` if it is too large. Sharing a payload can also fail with `overloaded`, `no-space` or `quota-exceeded`.
-   * Rejects with `order-refused` if the receivers would refuse its signer.
+   * Rejects with `order-refused` if the receivers would refuse its signer. If only some do, it resolves with a report that names them.
    */
   event(name: string, payload: Uint8Array, options?: EventOptions): Promise<EventReport | undefined>
   onEvent(listener: (event: UserEventRecord) => void): () => void
@@ -158,6 +158,8 @@ export interface Gossip extends Membership {
     onReply: (reply: QueryReply) => void,
     signal?: AbortSignal,
   ): Promise<{ acks: number; responses: number }>
+  /** Whether some replies to this node's queries have come, and wait for the check of their signatures. */
+  readonly isCheckingReplies?: boolean
   onQuery(listener: (query: IncomingQuery) => void): () => void
   respond(id: number, payload: Uint8Array): Promise<void>
   /** Reports a query's outcome, if the asker wants it. The query can still be answered afterwards. */

@@ -101,6 +101,16 @@ export class Inventory {
     this.#note(name, entryOf((await this.#parts.records.read(subjectOf(name))).records))
   }
 
+  /** Whether gossip lists a member as a Serf agent, and a seed confirms that no machine has its name. Never rejects. */
+  async isSerfAgent(name: string): Promise<boolean> {
+    const { calls, records } = this.#parts
+    const subject = subjectOf(name)
+    const isEnough = (names: readonly string[]): boolean => records.replicas.of(subject).some((replica) => names.includes(replica.name))
+    const { records: found, from } = await records.read(subject, { isEnough })
+    const listed = calls.member(name)
+    return isEnough(from) && listed?.swarmPort === 0 && this.#machineOf(name, listed, entryOf(found)) === undefined
+  }
+
   /** Whether this node holds the whole inventory, so that reading it costs no call. With up to three seeds, each has all records. */
   get isHere(): boolean {
     const { calls, records, isSecured } = this.#parts

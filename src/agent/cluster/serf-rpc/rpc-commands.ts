@@ -46,6 +46,8 @@ const NS_PER_MS = 1_000_000
 const MAX_FILTER_NODES = 8192
 const MAX_ADDRESSES = 1024
 const MAX_TAGS = 256
+/** The most members that an error names. */
+const MAX_NAMED = 20
 
 const NAME = text(MAX_NAME_BYTES)
 const SHORT_TEXT = text(4096)
@@ -76,8 +78,8 @@ const ROWS = {
   event: command({
     request: struct({ Name: LONG_TEXT, Payload: PAYLOAD, Coalesce: BOOLEAN }),
     async run({ parts }, { Name, Payload, Coalesce }) {
-      await parts.gossip.event(Name, Payload, { canCoalesce: Coalesce })
-      return {}
+      const report = await parts.gossip.event(Name, Payload, { canCoalesce: Coalesce })
+      return report === undefined ? {} : { error: `the event was sent, but not taken by: ${report.missing.slice(0, MAX_NAMED).join(', ')}` }
     },
   }),
   'force-leave': command({

@@ -86,9 +86,9 @@ export class EventGuard {
     this.#signers.clear()
   }
 
-  /** Whether other members take the events that this node signs. Their options are unknown here, so this node's `events-from` counts. */
-  get isHeeded(): boolean {
-    return hasSeedRole(this.#material) || this.#options.takesFromMembers()
+  /** The other members that take the events that this node signs. Their options are unknown here, so this node's `events-from` counts. */
+  get heededBy(): 'all' | 'some' | 'none' {
+    return hasSeedRole(this.#material) ? 'all' : this.#options.takesFromMembers() ? 'some' : 'none'
   }
 
   /**
@@ -119,14 +119,15 @@ export class EventGuard {
     return judgement.result === 'refused' && takesFromMembers ? { result: 'admitted', sender: undefined } : judgement
   }
 
-  /** Whether a member has signed a text, with a certificate that is good now. */
-  isSignedBy(member: string, text: string, bytes: Uint8Array): boolean {
+  /** Whether a member has signed a text, with a certificate that is good now. The signature is checked in the thread pool. */
+  async isSignedBy(member: string, text: string, bytes: Uint8Array): Promise<boolean> {
     const proof = readProof(bytes)
     if (proof === undefined) return false
     const signer = this.#signerOf({ ...proof, at: this.#options.now() })
     if (typeof signer === 'string') return false
     const { name, role } = signer.identity
-    return name === member && (role === 'node' || role === 'seed') && holds(proof, text, signer)
+    if (name !== member || (role !== 'node' && role !== 'seed')) return false
+    return new Promise((resolve) => verify(...checkOf(proof, text, signer), (error, holds) => resolve(error === null && holds)))
   }
 
   close(): Promise<void> {
@@ -144,7 +145,7 @@ export class EventGuard {
     const signer = this.#signerOf(proof)
     if (typeof signer === 'string') return refused(signer)
     const { name, role } = signer.identity
-    if (!holds(proof, text, signer)) return refused('it is not what was signed')
+    if (!verify(...checkOf(proof, text, signer))) return refused('it is not what was signed')
     if (role !== 'seed' && role !== 'admin' && !(role === 'node' && (takesFromMembers || name === this.#name)))
       return refused(`${name} is neither a seed nor a token of the role admin`)
     if (!(await this.#isRecent(proof))) return refused(`it was not signed just now, by the clock of ${proof.via}`)
@@ -182,8 +183,9 @@ export class EventGuard {
   }
 }
 
-function holds(proof: Proof, text: string, { key }: KnownSigner): boolean {
-  return verify('sha256', signedBytes(proof, text), { key, dsaEncoding: 'ieee-p1363' }, proof.signature)
+/** The arguments of `verify`. */
+function checkOf(proof: Proof, text: string, { key }: KnownSigner) {
+  return ['sha256', signedBytes(proof, text), { key, dsaEncoding: 'ieee-p1363' }, proof.signature] as const
 }
 
 function signedBytes({ at, nonce, via }: Pick<Proof, 'at' | 'nonce' | 'via'>, text: string): Buffer {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { ReplyProofs } from '../../cluster/gossip/events/reply-proofs.ts'
 import type { ArrivedReply } from '../../cluster/gossip/gossip-protocol.ts'
-import { PROTOCOL } from '../../cluster/membership/protocol.ts'
 import { temporaryDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import { EventGuard } from '../access/event-guard.ts'
 import { TrustFixture } from '../access/testing/trust-fixture.ts'
@@ -14,26 +13,24 @@ function bedOf(t: TestContext) {
   const trust = new TrustFixture(Date.now())
   const guardOf = (name: string): EventGuard =>
     new EventGuard(temporaryDirectory(t), trust.material(name), { now: Date.now, takesFromMembers: () => false })
-  const guard = guardOf('seed')
-  const asker = new ReplyProofs(guard)
-  const signedBy = (name: string, query = QUERY): ArrivedReply => {
-    const proofs = new ReplyProofs(guardOf(name))
+  /** The members that cannot sign, and the questions about that. */
+  const [unable, asked] = [new Set<string>(), [] as string[]]
+  const askIsUnable = async (member: string): Promise<boolean> => asked.push(member) > 0 && unable.has(member)
+  const asker = new ReplyProofs(guardOf('seed'), askIsUnable)
+  const signedBy = (name: string, query = QUERY, type = UNSIGNED.type): ArrivedReply => {
+    const proofs = new ReplyProofs(guardOf(name), askIsUnable)
     proofs.noteQuery(1, query, '7 8')
-    return { ...UNSIGNED, proof: { serial: '7 8', bytes: proofs.sign(1, UNSIGNED.type, UNSIGNED.payload)! } }
+    return { ...UNSIGNED, type, proof: { serial: '7 8', bytes: proofs.sign(1, type, UNSIGNED.payload)! } }
   }
-  /** The number of replies that pass, while gossip gives their member this protocol number. */
-  const countOf = async (protocol: number | undefined, ...replies: ArrivedReply[]): Promise<number> => {
+  /** The number of replies that pass. */
+  const countOf = async (...replies: ArrivedReply[]): Promise<number> => {
     const passed: ArrivedReply[] = []
-    const filter = asker.filter(
-      QUERY,
-      () => protocol,
-      (reply) => passed.push(reply),
-    )
+    const filter = asker.filter(QUERY, (reply) => passed.push(reply))
     for (const reply of replies) filter.take(reply)
     await filter.settled()
     return passed.length
   }
-  return { guard, asker, signedBy, countOf }
+  return { unable, asked, asker, signedBy, countOf }
 }
 
 test('a reply counts once, and only if its member has signed it for this query', async (t) => {
@@ -47,16 +44,28 @@ test('a reply counts once, and only if its member has signed it for this query',
     { ...reply, proof: { serial: '7 8', bytes: Uint8Array.of(1) } },
     { ...reply, payload: Uint8Array.of(3) },
     { ...reply, type: 'outcome' },
+    { ...reply, type: 'ack' },
   ]
-  assert.equal(await countOf(PROTOCOL, ...forged), 0)
-  assert.equal(await countOf(PROTOCOL, ...forged, reply, signedBy('web')), 1)
+  assert.equal(await countOf(...forged), 0)
+  assert.equal(await countOf(...forged.slice(0, -1), reply, signedBy('web')), 1)
+  assert.equal(await countOf(signedBy('web', QUERY, 'ack')), 1)
 })
 
-test('an older member needs no signature, but one that was newer before has to confirm its age over a link', async (t) => {
-  const { guard, asker, countOf } = bedOf(t)
-  assert.deepEqual([await countOf(8, UNSIGNED), await countOf(undefined, UNSIGNED)], [1, 0])
-  for (const protocol of [PROTOCOL, 8]) asker.noteMember({ name: 'web', protocol })
-  assert.equal(await countOf(8, UNSIGNED), 0)
-  guard.askIsOld = async () => true
-  assert.equal(await countOf(8, UNSIGNED, { ...UNSIGNED, type: 'ack' }), 2)
+test('an unsigned reply counts only once its member is confirmed as unable to sign, until its record changes', async (t) => {
+  const { unable, asked, asker, countOf } = bedOf(t)
+  assert.equal(await countOf(UNSIGNED), 0)
+  unable.add('web')
+  assert.equal(await countOf(UNSIGNED, { ...UNSIGNED, type: 'ack' }), 2)
+  assert.deepEqual([await countOf(UNSIGNED), asked.length], [1, 2])
+  unable.clear()
+  asker.noteChange('web')
+  assert.equal(await countOf(UNSIGNED), 0)
+})
+
+test('the event loop turns while a burst of replies is checked', async (t) => {
+  const { asker, signedBy, countOf } = bedOf(t)
+  const counting = countOf(...Array.from({ length: 40 }, (_, index) => ({ ...signedBy(`web${index}`), from: `web${index}` })))
+  await new Promise((resolve) => process.nextTick(resolve))
+  assert.equal(asker.isChecking, true)
+  assert.deepEqual([await counting, asker.isChecking], [40, false])
 })

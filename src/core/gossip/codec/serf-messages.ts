@@ -53,6 +53,8 @@ export const QUERY_FLAGS = {
   outcome: 0x1_0000,
   /** Polycast's own. In a query: replies are to be signed. In a response: the payload begins with a proof, as `lengthBytes`. */
   proof: 0x2_0000,
+  /** Polycast's own. In a response: the proof and the payload travel in two responses, and this is one of them. */
+  apart: 0x4_0000,
 } as const
 
 export interface Query {

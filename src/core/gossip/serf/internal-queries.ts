@@ -33,10 +33,11 @@ export function isKeyQuery({ name }: Pick<Query, 'name'>): boolean {
 const STATUS_NUMBERS: Readonly<Record<SerfStatus, number>> = { alive: 1, leaving: 2, left: 3, failed: 4 }
 const NO_VERSIONS = [0, 0, 0, 0, 0, 0] as const
 
-/** Answers an internal query, or ignores it if it is unknown. */
-export function answerInternal(state: SerfState, queries: Queries, request: number, query: Query, now: number): void {
+/** Answers an internal query, or ignores it if it is unknown. An answer that is to be signed goes to the caller. */
+export function answerInternal(state: SerfState, queries: Queries, request: number, query: Query, deadlineAt: number, now: number): void {
   const payload = answerTo(state, queries, query)
-  if (payload === undefined || queries.respond(request, payload, now) !== undefined) queries.ignore(request)
+  if (queries.needsProofs(query)) state.emit({ type: 'query', request, query, deadlineAt, internal: { answer: payload } })
+  else if (payload === undefined || queries.respond(request, payload, now) !== undefined) queries.ignore(request)
 }
 
 function answerTo(state: SerfState, queries: Queries, query: Query): Uint8Array | undefined {

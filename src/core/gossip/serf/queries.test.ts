@@ -4,11 +4,11 @@ import { utf8Encode } from '../../lib/bytes.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { Keyring } from '../codec/keyring.ts'
 import { decodeSerfMessage, encodeSerfMessage } from '../codec/serf-codec.ts'
-import { QUERY_FLAGS, type Query, type QueryFilter } from '../codec/serf-messages.ts'
+import { QUERY_FLAGS, type Query, type QueryFilter, type QueryResponse } from '../codec/serf-messages.ts'
 import { endpointOf, SELF } from '../testing/scripted-machine.ts'
 import { ScriptedSerf } from '../testing/scripted-serf.ts'
 import { matches } from './queries.ts'
-import type { SerfInput, SerfOptions } from './serf-types.ts'
+import type { SerfInput, SerfOptions, SerfOutput } from './serf-types.ts'
 
 const NOTHING = new Uint8Array(0)
 const ASKER = endpointOf('ask')
@@ -172,6 +172,36 @@ test('with a relay factor, answers also go by way of others, where there are eno
   few.hear(asked({ relayFactor: 2 }))
   few.input({ type: 'respond', request: few.take('query')[0]!.request, payload: NOTHING })
   assert.equal(few.takeSent('relay').length, 0)
+})
+
+test('a signed answer of any length goes in packets and by relays, and is joined again in either order', () => {
+  const proof = new Uint8Array(600).fill(5)
+  for (const length of [0, 300, 500, 880]) {
+    const payload = new Uint8Array(length).fill(1)
+    const member = new ScriptedSerf({ provesReplies: true }).meet('a', 'ask')
+    for (const isReversed of [false, true]) {
+      const asker = new ScriptedSerf({ node: 'ask', endpoint: ASKER }).meet('a')
+      asker.input(ask({ wantsAck: false, wantsProofs: true, relayFactor: 1 }))
+      const [{ query }] = asker.take('query') as [Extract<SerfOutput, { type: 'query' }>]
+      member.hear({ ...query, time: query.time + Number(isReversed) })
+      member.input({ type: 'respond', request: member.take('query')[0]!.request, payload, proof })
+      assert.deepEqual(member.take('send-stream'), [])
+      const relayed = member
+        .takeSent('relay')
+        .map(({ message }) => ({ ...(decodeSerfMessage(message.message) as QueryResponse), time: query.time }))
+      const forged = { ...relayed.at(-1)!, flags: QUERY_FLAGS.apart, payload: Uint8Array.of(9) }
+      asker.hear(forged, ...(isReversed ? relayed.toReversed() : relayed), ...relayed)
+      const answers = asker.take('query-response').map((answer) => [answer.payload, answer.proof?.bytes])
+      assert.deepEqual(answers, [[payload, proof]])
+    }
+  }
+})
+
+test('an answer about keys that is to be signed goes to the caller, and nothing is sent before', () => {
+  const script = new ScriptedSerf({ provesReplies: true }).meet('a')
+  script.hear(asked({ name: '_serf_list-keys', flags: QUERY_FLAGS.ack | QUERY_FLAGS.proof }))
+  assert.deepEqual(script.takeSent('query-response'), [])
+  assert.deepEqual(decodeSerfMessage(script.take('query')[0]!.internal!.answer!), answerTo('list-keys', NOTHING))
 })
 
 test('a response to be relayed is sent on as it is; nothing else is', () => {

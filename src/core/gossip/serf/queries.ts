@@ -8,14 +8,13 @@
  */
 import { compileExpression } from './expression.ts'
 import { copyBytes, toHex, utf8Encode } from '../../lib/bytes.ts'
-import { Reader } from '../../wire/reader.ts'
-import { Writer } from '../../wire/writer.ts'
 import { isEndpoint } from '../swim/endpoint.ts'
 import { MAX_NAME_BYTES } from '../codec/memberlist-codec.ts'
 import { encodeSerfMessage, MAX_FILTERS } from '../codec/serf-codec.ts'
 import { QUERY_FLAGS, type Query, type QueryFilter, type QueryResponse, type Relay } from '../codec/serf-messages.ts'
 import { SeenRing } from './event-buffer.ts'
 import { isLamportTime } from './lamport.ts'
+import { ReplyParts, withProof } from './reply-parts.ts'
 import type { SerfState } from './serf-state.ts'
 import type { ReplyProof, SerfInput } from './serf-types.ts'
 
@@ -35,6 +34,7 @@ interface Gathering {
   readonly responses: Set<string>
   readonly outcomes: Set<string>
   readonly wantsOutcome: boolean
+  readonly parts: ReplyParts
 }
 
 interface Request {
@@ -128,7 +128,7 @@ export class Queries {
 
   /** Sends a query. Returns the reason why it was not sent, or undefined. */
   ask(
-    { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof }: QueryInput,
+    { name, payload, filters, wantsAck, wantsOutcome, relayFactor, timeoutMs, proof, wantsProofs }: QueryInput,
     gatherer: Gatherer,
     now: number,
   ): string | undefined {
@@ -152,7 +152,7 @@ export class Queries {
       flags:
         (wantsAck ? QUERY_FLAGS.ack : 0) |
         (wantsOutcome === true ? QUERY_FLAGS.outcome : 0) |
-        (proof === undefined ? 0 : QUERY_FLAGS.proof),
+        (wantsProofs === true ? QUERY_FLAGS.proof : 0),
       relayFactor: Math.max(0, Math.min(Math.trunc(relayFactor) || 0, 255)),
       timeoutNs: Math.round(lastsMs * 1e6),
       name,
@@ -162,7 +162,7 @@ export class Queries {
     if (bareBytes.length > limits.maxQueryBytes) return tooLarge
     const query = proof === undefined ? bare : { ...bare, proof }
     const bytes = proof === undefined ? bareBytes : encodeSerfMessage(query)
-    const replies = { acks: new Set<string>(), responses: new Set<string>(), outcomes: new Set<string>() }
+    const replies = { acks: new Set<string>(), responses: new Set<string>(), outcomes: new Set<string>(), parts: new ReplyParts() }
     this.#gatherings.set(query.time, { id: query.id, endsAt: now + lastsMs, gatherer, wantsOutcome: wantsOutcome === true, ...replies })
     this.#state.emit({ type: 'spread', bytes })
     this.received(query, bytes, false, now)
@@ -184,18 +184,18 @@ export class Queries {
     const isAck = (flags & QUERY_FLAGS.ack) !== 0
     const isOutcome = (flags & QUERY_FLAGS.outcome) !== 0
     const known = isAck ? gathering?.acks : isOutcome ? gathering?.outcomes : gathering?.responses
-    const input = new Reader(response.payload)
-    const signed = (flags & QUERY_FLAGS.proof) === 0 ? undefined : input.lengthBytes(input.remaining)
-    const payload = input.bytes(input.remaining)
+    // If outcomes are wanted, members repeat their outcomes and answers, so those duplicates are expected.
+    const stray = (): void => void (this.strayResponses += !isOutcome && gathering?.wantsOutcome !== true ? 1 : 0)
+    if (gathering === undefined || known === undefined || gathering.id !== id) return stray()
+    // Honest replies cannot outnumber the members. The margin is for members that have just joined.
+    const maxReplies = 2 * (this.#state.members.size + (outboundHooks?.count() ?? 0)) + 64
+    const whole = gathering.parts.take(response, maxReplies)
+    if (whole === undefined) return
+    const { payload, proof: signed } = whole
     // The caller checks proofs. A forged reply that comes first must not make the true one look like a duplicate.
     const key = signed === undefined ? from : `${from}\n${toHex(signed.subarray(0, PROOF_HEAD_BYTES))}`
-    if (gathering === undefined || known === undefined || gathering.id !== id || known.has(key) || input.failed) {
-      // If outcomes are wanted, members repeat their outcomes and answers, so those duplicates are expected.
-      if (!isOutcome && gathering?.wantsOutcome !== true) this.strayResponses++
-      return
-    }
-    // Honest replies cannot outnumber the members. The margin is for members that have just joined.
-    if (known.size >= 2 * (this.#state.members.size + (outboundHooks?.count() ?? 0)) + 64) return void this.strayResponses++
+    if (known.has(key)) return stray()
+    if (known.size >= maxReplies) return void this.strayResponses++
     known.add(key)
     const proof = signed && { serial: serialOf(response), bytes: copyBytes(signed) }
     if (isAck) gathering.gatherer.ack(from, proof)
@@ -219,7 +219,7 @@ export class Queries {
     const gossiped = isToSpread ? this.#state.gossipedForm(query, bytes) : undefined
     if (gossiped !== undefined) queues.queries.add(undefined, { type: 'user', bytes: gossiped })
     if (!query.filters.every((filter) => matches(filter, self.name, self.tags))) return
-    if (this.#state.options.provesReplies !== true || (query.flags & QUERY_FLAGS.proof) === 0) this.#acknowledge(query)
+    if (!this.needsProofs(query)) this.#acknowledge(query)
     const deadlineAt = now + Math.max(query.timeoutNs, 0) / 1e6
     const request = this.#nextRequest++
     const kept: Query = { ...query, payload: copyBytes(query.payload) }
@@ -230,6 +230,11 @@ export class Queries {
       if (!isAnswered) this.droppedRequests++
     }
     this.#deliver(request, kept, deadlineAt)
+  }
+
+  /** Whether the replies to a query are to be signed. The caller then sends them all. */
+  needsProofs({ flags }: Query): boolean {
+    return this.#state.options.provesReplies === true && (flags & QUERY_FLAGS.proof) !== 0
   }
 
   /** Sends the signed acknowledgement of a query, if the asker wants one. */
@@ -311,15 +316,21 @@ export class Queries {
     const bareBytes = encodeSerfMessage(bare)
     if (bareBytes.length > limits.maxQueryBytes)
       return `a response may have ${limits.maxQueryBytes} bytes with all its fields, it has ${bareBytes.length}`
-    const response = proof === undefined ? bare : withProof(bare, proof)
-    const bytes = proof === undefined ? bareBytes : encodeSerfMessage(response)
-    // The endpoint alone does not show that this member is the asker: an outbound member may have the same private address as the asker.
-    if (this.#state.isOwnEndpoint(to) && (sourceNode === '' || sourceNode === self.name)) {
-      this.handleResponse(response)
-      return undefined
+    const relayOf = (message: Uint8Array): Relay => ({ type: 'relay', address, port, zone: '', node: sourceNode, message })
+    const fits = (whole: QueryResponse): boolean => {
+      const bytes = encodeSerfMessage(whole)
+      return this.#state.fitsPacket(bytes) && (relayFactor === 0 || encodeSerfMessage(relayOf(bytes)).length <= limits.maxQueryBytes)
     }
-    this.#state.sendUser(to, sourceNode === '' ? undefined : sourceNode, bytes)
-    if (relayFactor > 0) this.#relay(relayFactor, { type: 'relay', address, port, zone: '', node: sourceNode, message: bytes })
+    // The endpoint alone does not show that this member is the asker: an outbound member may have the same private address as the asker.
+    const isAsker = this.#state.isOwnEndpoint(to) && (sourceNode === '' || sourceNode === self.name)
+    for (const response of proof === undefined ? [bare] : withProof(bare, proof, fits)) {
+      if (isAsker) this.handleResponse(response)
+      else {
+        const bytes = response === bare ? bareBytes : encodeSerfMessage(response)
+        this.#state.sendUser(to, sourceNode === '' ? undefined : sourceNode, bytes)
+        if (relayFactor > 0) this.#relay(relayFactor, relayOf(bytes))
+      }
+    }
     return undefined
   }
 
@@ -341,14 +352,6 @@ export class Queries {
     if (!isResponse || !isEndpoint(to) || message.length > this.#state.limits.maxQueryBytes) return void this.#state.refusedMessages++
     this.#state.sendUser(to, node === '' ? undefined : node, copyBytes(message))
   }
-}
-
-/** The proof goes into the payload, because an older seed drops unknown fields when it passes on the reply of an outbound member. */
-function withProof(response: QueryResponse, proof: Uint8Array): QueryResponse {
-  const out = new Writer()
-  out.lengthBytes(proof)
-  out.bytes(response.payload)
-  return { ...response, flags: response.flags | QUERY_FLAGS.proof, payload: copyBytes(out.finish()) }
 }
 
 /** The approximate size of a filter; never less than its text. */

@@ -103,6 +103,8 @@ export type SerfInput =
       readonly timeoutMs: number | undefined
       /** It does not count towards the limit of the query's size. */
       readonly proof?: Uint8Array | undefined
+      /** Members that can sign their replies do so. */
+      readonly wantsProofs?: boolean
     }
   /**
    * Answer an incoming query by its `request` number. With `isOutcome` the payload is an outcome, sent only if the asker wants outcomes.
@@ -165,7 +167,14 @@ export type SerfOutput =
   /** An event, including this member's own. Each is delivered once, and with `isRepeat` again if it comes with a new proof. */
   | { readonly type: 'event'; readonly event: UserEvent; readonly isRepeat?: true }
   /** A query for this member, to be answered before `deadlineAt`. */
-  | { readonly type: 'query'; readonly request: number; readonly query: Query; readonly deadlineAt: number }
+  | {
+      readonly type: 'query'
+      readonly request: number
+      readonly query: Query
+      readonly deadlineAt: number
+      /** Set for an internal query whose replies are to be signed. The caller only signs and sends them. */
+      readonly internal?: { readonly answer: Uint8Array | undefined }
+    }
   /** A member got the query. */
   | { readonly type: 'query-ack'; readonly query: number; readonly from: string; readonly proof?: ReplyProof }
   /** A member answered it. */

@@ -89,7 +89,7 @@ export class SerfMachine {
     this.#events = new Events(state)
     this.#queries = new Queries(state, (request, query, deadlineAt) => {
       if (query.name.startsWith(INTERNAL_PREFIX) && !query.name.startsWith(OWN_PREFIX))
-        return answerInternal(state, this.#queries, request, query, this.#now)
+        return answerInternal(state, this.#queries, request, query, deadlineAt, this.#now)
       state.emit({ type: 'query', request, query, deadlineAt })
     })
     this.#vote = new NameVote(

@@ -46,13 +46,13 @@ function ask(states: Record<string, State>, to: string, requiresAll: boolean | u
   const selector = parseSelector(to)
   const roll = new RollCall(selector, members(), { requiresAll })
   const question = { name: 'q', payload, options: { filters: queryFilters(selector), timeoutMs: 10_000 }, handlersMs }
-  const gossip = { self: members()[0]!, members, query }
+  const gossip = { self: members()[0]!, members, query, isCheckingReplies: false }
   const ended = askMembers({ gossip, clock }, question, roll, () => undefined, new AbortController().signal).then(() => ({
     outcomes: roll.members.map(({ name, outcome }) => `${name} ${outcome}`).join(', '),
     ...roll.stopped,
     handled: handled.toSorted(),
   }))
-  return { clock, ended, queries: () => queries }
+  return { clock, ended, gossip, queries: () => queries }
 }
 
 test('members that are stopped or stopping count, and are not waited for', async () => {
@@ -71,6 +71,19 @@ for (const requiresAll of [undefined, true])
     states['b'] = 'dead'
     await pass(clock, 1000)
     assert.equal(outcomes, 'a done, b failed, c no-answer, d stopped')
+  })
+
+for (const requiresAll of [undefined, true])
+  test(`no member is given up while replies wait for their checks, requiresAll ${requiresAll}`, async () => {
+    const { clock, ended, gossip } = ask({ a: 'alive', b: 'deaf', c: 'stopped' }, 'all', requiresAll, undefined, 600_000)
+    gossip.isCheckingReplies = true
+    let isEnded = false
+    void ended.then(() => (isEnded = true))
+    for (let round = 0; round < 30; round++) await pass(clock, 500)
+    assert.equal(isEnded, false)
+    gossip.isCheckingReplies = false
+    await pass(clock, 1000)
+    assert.equal(isEnded, true)
   })
 
 test('where not all are required, stopped members are named, and are neither counted nor waited for', async () => {

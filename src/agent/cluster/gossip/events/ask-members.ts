@@ -33,7 +33,7 @@ const MAX_OPEN = 256
 
 /** Resolves at the timeout, when `signal` aborts, or when the roll is complete. Errors: bad-request, as `query`. */
 export async function askMembers(
-  { gossip, clock }: { readonly gossip: Pick<Gossip, 'self' | 'members' | 'query'>; readonly clock: Clock },
+  { gossip, clock }: { readonly gossip: Pick<Gossip, 'self' | 'members' | 'query' | 'isCheckingReplies'>; readonly clock: Clock },
   { name, payload, options, handlersMs = 0 }: Question,
   roll: RollCall,
   onReply: (reply: QueryReply) => void,
@@ -66,7 +66,8 @@ export async function askMembers(
     // The query stays open for the handlers, so it must not wait for members that have never got it or have gone down.
     const review = (): void => {
       const members = gossip.members()
-      roll.giveUp(nodes.length > 0 ? nodes : roll.awaited, members)
+      // A member's acknowledgement may have come in time, and still wait for its check.
+      if (gossip.isCheckingReplies !== true) roll.giveUp(nodes.length > 0 ? nodes : roll.awaited, members)
       roll.takeReturned(members)
       cancel = clock.schedule(RETURN_MS, review)
       check()
@@ -125,6 +126,7 @@ export async function askMembers(
     if (roll.isComplete) complete.abort()
     await pause(clock, Math.min(RETURN_MS, leftMs), over)
   }
+  while (gossip.isCheckingReplies === true && !over.aborted) await pause(clock, RETURN_MS, over)
   roll.giveUp(roll.awaited, gossip.members())
   if (handlersMs > 0 && roll.isComplete) complete.abort()
   await Promise.all(rounds)

@@ -11,10 +11,10 @@ import type { Signer } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
 
 export interface EventSignatures {
-  /** Whether other members take the events that this node signs. */
-  readonly isHeeded: boolean
+  /** The other members that take the events that this node signs. */
+  readonly heededBy: 'all' | 'some' | 'none'
   sign(text: string, token?: Signer, replaced?: Uint8Array): Uint8Array
-  isSignedBy(member: string, text: string, proof: Uint8Array): boolean
+  isSignedBy(member: string, text: string, proof: Uint8Array): Promise<boolean>
   askIsOld(member: string): Promise<boolean>
   judge(
     text: string,
@@ -54,8 +54,13 @@ export class EventGate {
   /** Refuses to send what other members would refuse. A member may always run its own handlers. Errors: order-refused. */
   checkSender(signer: Signer | undefined, filters: readonly QueryFilter[]): void {
     const isForSelf = filters.some((filter) => filter.type === 'nodes' && filter.nodes.every((node) => node === this.#self))
-    if (signer === undefined && !isForSelf && !this.#signatures.isHeeded)
+    if (signer === undefined && !isForSelf && this.#signatures.heededBy === 'none')
       throw fail('order-refused', { member: this.#self, reason: NO_SEED, hint: SEED_OR_TOKEN })
+  }
+
+  /** Whether each receiver's own option decides on the events of this signer. */
+  mayBeRefused(signer: Signer | undefined): boolean {
+    return signer === undefined && this.#signatures.heededBy !== 'all'
   }
 
   sign(message: SignedEvent | SignedQuery, signer: Signer | undefined, replaced?: Uint8Array): Uint8Array {

@@ -49,6 +49,7 @@ class Bed {
     const replies: ((outcome: HandlerOutcome) => void)[] = this.#replies
     const node: ReportedEvents = new ReportedEvents({
       hasHandler: () => true,
+      isWanted: () => true,
       clock: this.clock,
       gossip: {
         self: this.#members.find(({ name }) => name === self)!,

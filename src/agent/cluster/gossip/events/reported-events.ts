@@ -6,7 +6,7 @@
  * members, including Serf agents and earlier versions. Its reserved name keeps it from the handlers of members that match but do not
  * understand it.
  *
- * For an event that went to all, the outcomes are fetched by a query afterwards.
+ * For an event that went to all, the outcomes are fetched by a query afterwards. Another query asks only whether its signer is admitted.
  */
 import type { LogFunction } from '../../../base/coded-log.ts'
 import type { QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts'
@@ -15,12 +15,14 @@ import { POLYCAST_TAG } from '../../../../core/gossip/polycast-tag.ts'
 import type { Clock } from '../../../base/time/clock.ts'
 import { noLiveMember, parseSelector } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
+import { hasFeature } from '../../membership/protocol.ts'
 import { asPolycastError, fail } from '../../../base/errors.ts'
 import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
 import { askMembers, REQUIRED_MS, type Question } from './ask-members.ts'
 import type { Admission } from './event-gate.ts'
 import { EventOutcomes } from './event-outcomes.ts'
 import type { EventId } from './event-outcomes.ts'
+import { failedOf } from './failed-members.ts'
 import type { EventOptions, EventReport, Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
 import { inTime } from './handler-outcome.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'
@@ -35,6 +37,8 @@ import type { MemberOutcome } from '../gossip-schemas.ts'
 export const AIMED_QUERY: string = `${OWN_PREFIX}event`
 /** The query for the outcome of an event that went to all. */
 export const OUTCOME_QUERY: string = `${OWN_PREFIX}outcome`
+/** The query whether a member takes the asker's events of a name. */
+const ADMISSION_QUERY = `${OWN_PREFIX}admission`
 
 /** The default time that members have to acknowledge an event. */
 const REPORT_MS = 5000
@@ -57,15 +61,18 @@ const aimedEvent = lazySchema((z) =>
   }),
 )
 
+const eventName = lazySchema((z) => z.object({ name: z.string().max(4096) }))
 const eventId: LazySchema<EventId> = lazySchema((z) => z.object({ name: z.string().max(4096), time: z.number() }))
 
 export interface ReportedEventsOptions {
   readonly clock: Clock
-  readonly gossip: Pick<Gossip, 'self' | 'members' | 'query' | 'explainOutcome'>
+  readonly gossip: Pick<Gossip, 'self' | 'members' | 'query' | 'explainOutcome' | 'isCheckingReplies'>
   /** Delivers an event that is meant for this node. */
   readonly deliver: (event: UserEventRecord) => void
   /** Whether this node has a handler for an event of this name. */
   readonly hasHandler: (name: string) => boolean
+  /** Whether a handler or a program of this node waits for an event of this name. */
+  readonly isWanted: (name: string) => boolean
   /** The carrier for payloads too large for a query; undefined until the agent has one. */
   readonly carrier: () => { readonly carrier: Pick<PayloadCarrier, 'share' | 'fetch'>; readonly maxBytes: number } | undefined
   readonly log: LogFunction
@@ -129,6 +136,20 @@ export class ReportedEvents {
     return { ...report, ...roll.stopped, reached, of, missing: [...isMissing, ...down], members: outcomes }
   }
 
+  /**
+   * Asks all members whether they take this node's events of a name, and waits for no handler. Returns a report unless all that are up do.
+   * Older agents are not asked, since they take every event.
+   */
+  async refusals(name: string, options: EventOptions): Promise<EventReport | undefined> {
+    const asked = this.#options.gossip.members().filter(({ protocol }) => hasFeature(protocol, 'signed-replies'))
+    const roll = new RollCall(parseSelector('all'), asked, { requiresAll: options.requiresAll })
+    await this.#ask(ADMISSION_QUERY, { name }, [], roll, askingOf(options, REPORT_MS))
+    const { members } = roll
+    if (members.every(({ outcome }) => ['received', 'no-handler', 'dead', 'stopped'].includes(outcome))) return undefined
+    const missing = failedOf(members, false)
+    return { reached: members.length - missing.length, of: members.length, missing, members, ...roll.stopped }
+  }
+
   async #carried(payload: Uint8Array): Promise<Pick<AimedEvent, 'payload' | 'content'>> {
     if (payload.length === 0) return {}
     if (payload.length <= MAX_INLINE_BYTES) return { payload: Buffer.from(payload).toString('base64') }
@@ -157,10 +178,11 @@ export class ReportedEvents {
     this.#outcomes.note(event, outcome)
   }
 
-  /** Handles an incoming query if it is `AIMED_QUERY` or `OUTCOME_QUERY`. Returns whether it did. `admit` checks its signer. */
+  /** Handles an incoming query if it is one of this file's. Returns whether it did. `admit` checks its signer. */
   take(query: IncomingQuery, admit: () => Promise<Admission>): boolean {
     if (query.name === AIMED_QUERY) void this.#takeEvent(query, admit)
     else if (query.name === OUTCOME_QUERY) void this.#takeQuestion(query, admit)
+    else if (query.name === ADMISSION_QUERY) void this.#tellAdmission(query, admit)
     else return false
     return true
   }
@@ -180,6 +202,15 @@ export class ReportedEvents {
     if (id === undefined) return
     const asker = this.#options.hasHandler(id.name) ? await admit() : undefined
     await this.#explain(query, this.#outcomes.of(id, asker?.isAdmitted === true ? asker.sender : undefined))
+  }
+
+  async #tellAdmission(query: IncomingQuery, admit: () => Promise<Admission>): Promise<void> {
+    const event = eventName.acceptJson(query.payload)
+    if (event === undefined) return
+    if (!this.#options.isWanted(event.name)) return this.#explain(query, Promise.resolve({ result: 'no-handler' }))
+    const admission = await admit()
+    const outcome: HandlerOutcome | undefined = admission.isAdmitted ? { result: 'received' } : admission.outcome
+    if (outcome !== undefined) await this.#explain(query, Promise.resolve(outcome))
   }
 
   async #receive({ payload: bytes, from, time }: IncomingQuery, sender: string | undefined): Promise<HandlerOutcome> {
