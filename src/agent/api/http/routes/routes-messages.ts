@@ -76,7 +76,7 @@ export const MESSAGE_ROUTES = [
     needsMembers: true,
     summary: 'Send an event to all members, or to some',
     description:
-      'Answers once it is on its way; with `to` or `requireAll` when all nodes have sent a receipt or are known not to, and with `report` when their handlers have ended. `failed` names the members at which it has not succeeded. A payload that is too long for an event (64 KiB) goes through the swarm. In a secured cluster an event for other members needs a seed, an admin token, or the option `events-from: members`.',
+      'Answers once it is on its way; with `to` or `requireAll` when all nodes have sent a receipt or are known not to, and with `report` when their handlers have ended. `failed` names the members at which it has not succeeded. A payload that is too long for an event (64 KiB) goes through the swarm. In a secured cluster an event for other members needs a seed, an admin token, or the option `events-from: members`. With that option the answer has a report if some members refuse the event.',
     body: eventOrder,
     maxBodyBytes: MAX_EVENT_BODY_BYTES,
     responses: { 200: json('It is sent.', eventSent) },
