@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { inspect } from 'node:util'
 import { keepThreadPoolAwake } from './thread-pool.ts'
 
-/** The name of the empty test that pure.ts puts after each file. It is not reported. */
+/** The name of the empty test that pure.ts puts after each file. It is not counted. */
 export const END_OF_FILE = 'the end of a file'
 
 const PROCESS_STATUS = '/proc/self/stat'
@@ -23,7 +23,7 @@ export interface TestRecord {
   /** The CPU time since the record before, with that of child processes that have ended meanwhile. */
   readonly cpuMs: number
   readonly outcome: 'passed' | 'failed' | 'skipped'
-  /** A suite or a test that failed only because something inside it did: not counted. */
+  /** A suite, the end of a file, or a test that failed only because something inside it did: not counted. */
   readonly isContainer: boolean
   /** The failure, or the reason for skipping. */
   readonly detail: string | undefined
@@ -49,7 +49,6 @@ export default async function* report(source: AsyncIterable<TestEvent>): AsyncGe
   let cpuMsBefore = 0
   for await (const event of source) {
     if (event.type !== 'test:pass' && event.type !== 'test:fail') continue
-    if (event.data.name === END_OF_FILE) continue
     const cpuMs = cpuMsSoFar()
     yield `${JSON.stringify(recordOf(event, cpuMs - cpuMsBefore))}\n`
     cpuMsBefore = cpuMs
@@ -78,7 +77,7 @@ function recordOf({ type, data }: TestEvent, cpuMs: number): TestRecord {
     ms: data.details.duration_ms,
     cpuMs,
     outcome: isSkipped || isTodo ? 'skipped' : type === 'test:pass' ? 'passed' : 'failed',
-    isContainer: data.details.type === 'suite' || error?.failureType === 'subtestsFailed',
+    isContainer: data.name === END_OF_FILE || data.details.type === 'suite' || error?.failureType === 'subtestsFailed',
     detail: isSkipped || isTodo ? String(data.skip ?? data.todo) : error === undefined ? undefined : inspect(error.cause ?? error),
   }
 }

@@ -9,7 +9,7 @@ import { runChild, type ChildResult } from './child.ts'
 import { withoutOwnSettings } from './own-settings.ts'
 import type { Context, PartResult } from './part.ts'
 import { addResults } from './part.ts'
-import type { TestRecord } from './reporter.ts'
+import { END_OF_FILE, type TestRecord } from './reporter.ts'
 import type { FileTime } from './times.ts'
 import { turnsOf } from './turns.ts'
 import { VARIATION_FILES } from './variation-files.ts'
@@ -77,10 +77,10 @@ export function runEach(context: Context, files: readonly string[], node: string
   return runAll(context, runs)
 }
 
-/** Those of the files that a part runs. The release tier takes the files that CI leaves out or shortens. */
+/** Those of the files that a part runs. The release tier takes the files that CI leaves out or shortens, and `--files` finds any. */
 export function filesToRun(context: Context, files: readonly string[]): string[] {
   if (context.isWhole === true) return files.filter((file) => hasVariations(context, file) || calls(context, file, 'sampled'))
-  return files.filter((file) => IS_WHOLE || !VARIATION_FILES.includes(file))
+  return files.filter((file) => IS_WHOLE || context.filter !== undefined || !VARIATION_FILES.includes(file))
 }
 
 function hasVariations(context: Context, file: string): boolean {
@@ -219,15 +219,15 @@ function complaintAbout(child: ChildResult, failed: number, counted: readonly Te
 
 function timesOf(context: Context, run: TestRun, child: ChildResult, records: readonly TestRecord[]): FileTime[] {
   const isAlone = run.files.length === 1
-  const times = new Map(run.files.map((file) => [file, { wallMs: 0, cpuMs: 0 }]))
-  let current = run.files[0]!
-  for (const { nesting, file, ms, cpuMs } of records) {
-    // When a helper declares a test, Node reports the helper's file. The time then counts for the file of the previous test.
-    if (file !== undefined && times.has(sourceOf(context, file))) current = sourceOf(context, file)
-    times.get(current)!.wallMs += nesting === 0 ? ms : 0
-    times.get(current)!.cpuMs += cpuMs
+  const times = run.files.map((file) => ({ file, wallMs: 0, cpuMs: 0 }))
+  // The order tells whose a test is. Node reports a helper's file for the tests that the helper declares.
+  let index = 0
+  for (const { name, nesting, ms, cpuMs } of records) {
+    times[index]!.wallMs += nesting === 0 ? ms : 0
+    times[index]!.cpuMs += cpuMs
+    if (name === END_OF_FILE && index < times.length - 1) index++
   }
-  return [...times].map(([file, { wallMs, cpuMs }]) => ({
+  return times.map(({ file, wallMs, cpuMs }) => ({
     file: file + formOf(context, run),
     wallMs: Math.round(isAlone ? child.ms : wallMs),
     cpuMs: Math.round(cpuMs),

@@ -1,4 +1,4 @@
-/** Data nodes in the test's own thread, with real stores and links. `data-plane.test.ts` covers the promises of the interface. */
+/** Data nodes in the test's own thread, with real stores and links. `data-plane.slow.test.ts` covers the promises of the interface. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
