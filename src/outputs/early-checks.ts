@@ -12,7 +12,6 @@ import { absentDisks } from './mounts/absent-disks.ts'
 import { Mounts } from './mounts/mounts.ts'
 import type { Placing } from './placing.ts'
 import { orderedRights } from './disk/rights.ts'
-import { closing } from './disk/closing.ts'
 import { pooled } from './mounts/pool-calls.ts'
 
 /**
@@ -21,18 +20,17 @@ import { pooled } from './mounts/pool-calls.ts'
  */
 export async function checkDestination(path: string, isTree: boolean | undefined, placing: Placing = {}): Promise<void> {
   await orderedRights(placing, 0, path)
-  await about(path, () =>
-    closing(Directory.open(dirname(path)), async (parent) => {
-      const name = basename(path)
-      const found = await lookAt(parent.at(name))
-      const real = join(parent.real, name)
-      if (found !== undefined) checkKind(real, found, isTree)
-      // An excluded mount stays, and the directory is then updated file by file.
-      if (found?.kind === 'directory' && placing.replace === true && placing.spare === undefined) checkUnmounted(real, Mounts.read())
-      // An existing file may already match the content. The directory then need not be writable.
-      if (found === undefined) await pooled.access(parent.at('.'), fs.constants.W_OK)
-    }),
-  )
+  await about(path, async () => {
+    await using parent = await Directory.open(dirname(path))
+    const name = basename(path)
+    const found = await lookAt(parent.at(name))
+    const real = join(parent.real, name)
+    if (found !== undefined) checkKind(real, found, isTree)
+    // An excluded mount stays, and the directory is then updated file by file.
+    if (found?.kind === 'directory' && placing.replace === true && placing.spare === undefined) checkUnmounted(real, Mounts.read())
+    // An existing file may already match the content. The directory then need not be writable.
+    if (found === undefined) await pooled.access(parent.at('.'), fs.constants.W_OK)
+  })
 }
 
 /** Refuses a path below the mount point of an absent disk, before a directory is made there. */

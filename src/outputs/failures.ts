@@ -4,7 +4,7 @@
  */
 import type { TreeEntry } from '../core/content/tree.ts'
 import type { HazardRefusal } from '../core/lib/hazards/hazard-table.ts'
-import { errorCode } from '../core/lib/unknown-values.ts'
+import { errorCode, firstFailure } from '../core/lib/unknown-values.ts'
 
 /** Rows of the table of errors that outputs name, with their params. */
 export type Refusal =
@@ -107,13 +107,15 @@ export const NOT_TO_THEM = 'the user that runs the agent may not give files to t
 export async function about<T>(path: string, work: () => Promise<T>): Promise<T> {
   try {
     return await work()
-  } catch (error) {
+  } catch (thrown) {
+    const error = firstFailure(thrown)
     throw errnoName(error) === undefined || error instanceof OutputFailure ? error : OutputFailure.at(path, error)
   }
 }
 
 /** The errno name of a node:fs error, such as `ENOENT`, even if it is wrapped in an `OutputFailure`. */
-export function errnoName(error: unknown): string | undefined {
+export function errnoName(thrown: unknown): string | undefined {
+  const error = firstFailure(thrown)
   if (error instanceof OutputFailure && error.refusal === undefined) return errnoName(error.cause)
   return error instanceof Error && 'syscall' in error ? errorCode(error) : undefined
 }

@@ -5,7 +5,6 @@
  */
 import * as fs from 'node:fs'
 import { findDelivered, matchesStamp, type Delivered, type DeliveredEntry } from './delivered.ts'
-import { closing } from './disk/closing.ts'
 import { readLink } from './disk/directory.ts'
 import { hasSameBytes, isReliable, isSame, type Look } from './disk/look.ts'
 import { errnoName } from './failures.ts'
@@ -63,7 +62,8 @@ export async function isDamaged(entries: readonly DeliveredEntry[], at: NativePa
 /** Undefined if the file cannot be read. */
 export async function readChecksum(path: NativePath, bytes: number): Promise<number | undefined> {
   try {
-    return await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), (handle) => checksumOf(handle, bytes))
+    await using handle = await pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    return await checksumOf(handle, bytes)
   } catch (error) {
     if (errnoName(error) === undefined) throw error
     return undefined

@@ -4,7 +4,6 @@ import { namesIn, type Directory } from './disk/directory.ts'
 import { errnoName, isGone } from './failures.ts'
 import { lookAt, type Look } from './disk/look.ts'
 import { isOwn, unlinkingIn, type MayUnlink } from './disk/permissions.ts'
-import { closing } from './disk/closing.ts'
 import { pooled } from './mounts/pool-calls.ts'
 
 /** Whether an entry, given by its real path, may be removed. A directory's entries are asked about separately. */
@@ -17,13 +16,12 @@ export async function findStaying(parent: Directory, name: string, found: Look, 
   const path = join(parent.real, name)
   if (!(await mayGo(path, found))) return path
   if (found.kind !== 'directory') return undefined
-  return closing(parent.child(name), async (directory) => {
-    for (const [inside, look] of await looksIn(directory)) {
-      const staying = await findStaying(directory, inside, look, mayGo)
-      if (staying !== undefined) return staying
-    }
-    return undefined
-  })
+  await using directory = await parent.child(name)
+  for (const [inside, look] of await looksIn(directory)) {
+    const staying = await findStaying(directory, inside, look, mayGo)
+    if (staying !== undefined) return staying
+  }
+  return undefined
 }
 
 /**
@@ -38,13 +36,18 @@ export async function remove(
   onStuck?: (path: string) => void,
 ): Promise<number> {
   let removed = 0
+  /** Returns whether nothing is left in the subdirectory. */
+  const empty = async (directory: Directory, inside: string, look: Look): Promise<boolean> => {
+    await using child = await directory.child(inside)
+    return await whileOpenedUp(child, look, () => holdsForAll(child, visit))
+  }
   /** Returns whether the entry is gone. */
   const visit = async (directory: Directory, inside: string, look: Look): Promise<boolean> => {
     const path = join(directory.real, inside)
     try {
       if (!(await mayGo(path, look))) return false
       if (look.kind === 'directory') {
-        const isEmpty = await closing(directory.child(inside), (child) => whileOpenedUp(child, look, () => holdsForAll(child, visit)))
+        const isEmpty = await empty(directory, inside, look)
         if (isEmpty) await removeIfEmpty(directory, inside)
         return isEmpty
       }
@@ -76,13 +79,14 @@ export async function foreseeRemoval(
 ): Promise<boolean> {
   const path = join(parent.real, name)
   if (!(await mayGo(path, found))) return false
-  const wouldBeEmpty = async (directory: Directory): Promise<boolean> => {
+  const wouldBeEmpty = async (): Promise<boolean> => {
+    await using directory = await parent.child(name)
     const mayUnlinkInside = await unlinkingIn(directory, true)
-    return holdsForAll(directory, (_, inside, look) => foreseeRemoval(directory, inside, look, mayGo, mayUnlinkInside, meet))
+    return await holdsForAll(directory, (_, inside, look) => foreseeRemoval(directory, inside, look, mayGo, mayUnlinkInside, meet))
   }
   let isStuck = false
   try {
-    if (found.kind === 'directory' && !(await closing(parent.child(name), wouldBeEmpty))) return false
+    if (found.kind === 'directory' && !(await wouldBeEmpty())) return false
   } catch (error) {
     if (isGone(error)) return true
     if (errnoName(error) !== 'EACCES') throw error

@@ -1,5 +1,5 @@
 /** Turns the operating system's error numbers into errors of the table, and into words. */
-import { isRecord } from '../../core/lib/unknown-values.ts'
+import { firstFailure, isRecord } from '../../core/lib/unknown-values.ts'
 import { asPolycastError, diskFull, fail, isPolycastError, PolycastError, tooManyOpenFiles } from './errors.ts'
 import { mountOf, refreshMounts } from '../../outputs/mounts/mount-table.ts'
 
@@ -12,7 +12,8 @@ export type ErrnoContext =
   | { readonly doing: 'multicast'; readonly address: string; readonly group: string; readonly interface: string }
 
 /** Converts an error of the operating system. A PolycastError passes unchanged, and an error without an errno becomes `internal`. */
-export function fromErrno(error: unknown, context: ErrnoContext): PolycastError {
+export function fromErrno(thrown: unknown, context: ErrnoContext): PolycastError {
+  const error = firstFailure(thrown)
   if (error instanceof PolycastError) return error
   const errno = errnoOf(error)
   if (errno === undefined) return asPolycastError(error)
@@ -74,12 +75,12 @@ export function unlessNoSpace(error: unknown): void {
 
 /** The errno name of an error of Node (`ENOSPC`). Causes and aggregated errors are searched too. */
 export function errnoOf(error: unknown): string | undefined {
-  let current = error
+  let current = firstFailure(error)
   for (let depth = 0; depth < 8 && isRecord(current); depth++) {
     if (typeof current['code'] === 'string' && /^E[A-Z0-9_]+$/.test(current['code']) && !current['code'].startsWith('ERR_'))
       return current['code']
     const nested: unknown = Array.isArray(current['errors']) ? current['errors'][0] : undefined
-    current = nested ?? current['cause']
+    current = firstFailure(nested ?? current['cause'])
   }
   return undefined
 }

@@ -211,3 +211,13 @@ test('an I/O error of any call is reported as a fault of the disk, and not of Po
   const error = asPolycastError(Object.assign(new Error('EIO: i/o error, fsync'), { code: 'EIO', syscall: 'fsync' }))
   assert.deepEqual([error.code, error.message], ['disk-error', 'A file system of this machine has failed: EIO: i/o error, fsync.'])
 })
+
+test('when a write fails and the closing of its file fails too, the error is that of the write', async () => {
+  const failure = (code: string): Promise<void> => Promise.reject(Object.assign(new Error(code), { code, syscall: 'write' }))
+  const write = async (): Promise<void> => {
+    await using file = { write: () => failure('ENOSPC'), [Symbol.asyncDispose]: () => failure('EIO') }
+    await file.write()
+  }
+  const error = await write().catch((thrown: unknown) => thrown)
+  assert.deepEqual([errnoOf(error), asPolycastError(error).code], ['ENOSPC', 'no-space'])
+})

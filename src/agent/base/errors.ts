@@ -3,7 +3,7 @@
  * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
  */
 import { escaped } from '../../core/lib/escaped-text.ts'
-import { isRecord } from '../../core/lib/unknown-values.ts'
+import { firstFailure, isRecord } from '../../core/lib/unknown-values.ts'
 import { formatBytes, formatDuration } from '../../core/lib/quantities.ts'
 import { ERRORS } from './error-table.ts'
 import type { ErrorCode, ErrorRow } from './error-table.ts'
@@ -92,7 +92,8 @@ export function isPolycastError(error: unknown, code?: ErrorCode): error is Poly
  * Returns a PolycastError unchanged, and wraps any other error as `internal`. Running out of file descriptors or of disk space gets its own
  * code instead, and so does a disk that fails.
  */
-export function asPolycastError(error: unknown): PolycastError {
+export function asPolycastError(thrown: unknown): PolycastError {
+  const error = firstFailure(thrown)
   if (error instanceof PolycastError) return error
   const reason = error instanceof Error ? error.message : String(error)
   return lackOfDescriptors(error) ?? lackOfSpace(error) ?? fail(isOfBadDisk(error) ? 'disk-error' : 'internal', { reason }, error)

@@ -16,8 +16,14 @@ export function asStrings(value: unknown): string[] {
 }
 
 /** An error's own `code`, such as `ENOENT`. Its causes are not searched. */
-export function errorCode(error: unknown): string | undefined {
+export function errorCode(thrown: unknown): string | undefined {
+  const error = firstFailure(thrown)
   return error instanceof Error && 'code' in error && typeof error.code === 'string' ? error.code : undefined
+}
+
+/** When a block with `using` fails and the closing fails too, as on a bad disk, both errors come wrapped in one. Returns the block's. */
+export function firstFailure(error: unknown): unknown {
+  return error instanceof SuppressedError ? firstFailure(error.suppressed) : error
 }
 
 /** Parses JSON. Undefined if the text is malformed. */

@@ -10,7 +10,6 @@ import { promisify } from 'node:util'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
 import { errnoName, notWritable, OutputFailure } from '../failures.ts'
 import { nativePath, realPath, type NativePath } from '../native-path.ts'
-import { closing } from './closing.ts'
 import { inPool, pooled } from '../mounts/pool-calls.ts'
 import { openDirectories } from '../mounts/mount-table.ts'
 import { trace } from '../mounts/hung-disks.ts'
@@ -45,7 +44,8 @@ export class Directory {
     const direct = await Directory.open(path).catch(() => undefined)
     if (direct?.real === path) return direct
     await direct?.close()
-    return closing(Directory.open(sep), (top) => top.within(path.slice(1), (parent, name) => parent.child(name)))
+    await using top = await Directory.open(sep)
+    return await top.within(path.slice(1), (parent, name) => parent.child(name))
   }
 
   static async #open(path: NativePath, flags: number): Promise<Directory> {
@@ -69,9 +69,11 @@ export class Directory {
   }
 
   /** Runs `work` in the directory that holds the last name of a relative path. No link is followed on the way. */
-  within<T>(path: string, work: (directory: Directory, name: string) => Promise<T>): Promise<T> {
+  async within<T>(path: string, work: (directory: Directory, name: string) => Promise<T>): Promise<T> {
     const slash = path.indexOf('/')
-    return slash < 0 ? work(this, path) : closing(this.child(path.slice(0, slash)), (child) => child.within(path.slice(slash + 1), work))
+    if (slash < 0) return work(this, path)
+    await using child = await this.child(path.slice(0, slash))
+    return await child.within(path.slice(slash + 1), work)
   }
 
   /** The path of a name in this directory, or of a path below it, for node:fs. Valid until the directory is closed. */
@@ -102,12 +104,17 @@ export class Directory {
     }
     return Promise.resolve()
   }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
 }
 
 /** Makes all creations, renames and removals in a directory durable, as far as its file system can. */
 export async function syncDirectory(path: NativePath): Promise<void> {
   try {
-    await closing(pooled.open(path, 'r'), (handle) => handle.sync())
+    await using handle = await pooled.open(path, 'r')
+    await handle.sync()
   } catch (error) {
     // A directory that is writable but not readable cannot be opened for a sync, and some file systems cannot sync directories.
     if (!['EACCES', 'EINVAL', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes(errnoName(error) ?? '')) throw error

@@ -9,7 +9,6 @@ import * as fs from 'node:fs'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { errnoName } from '../failures.ts'
 import { nativePath, type NativePath } from '../native-path.ts'
-import { closing } from './closing.ts'
 import type { Directory } from './directory.ts'
 import { rightsFor, setOwnerOfLink, setRights, setTime, setTimeAt, type OrderedRights, type Rights } from './rights.ts'
 import { makeSubvolumeLike } from './shared-blocks.ts'
@@ -84,11 +83,9 @@ export async function createEntryInPool(
   const { kind } = entry
   if (kind === 'symlink') return runInPool(path, createEntry(path, entry))
   if (kind === 'directory') await pooled.mkdir(path, firstModeOf(entry) | 0o700)
-  const opening = kind === 'file' ? pooled.open(path, 'wx+', firstModeOf(entry)) : pooled.open(path, DIRECTORY_FLAGS)
-  return closing(opening, async (handle) => {
-    await fill(handle, () => runInPool(handle.fd, finishEntry(handle.fd, entry)))
-    return handle.stat({ bigint: true })
-  })
+  await using handle = await (kind === 'file' ? pooled.open(path, 'wx+', firstModeOf(entry)) : pooled.open(path, DIRECTORY_FLAGS))
+  await fill(handle, () => runInPool(handle.fd, finishEntry(handle.fd, entry)))
+  return await handle.stat({ bigint: true })
 }
 
 /**

@@ -5,7 +5,6 @@
 import * as fs from 'node:fs'
 import { errnoName } from '../failures.ts'
 import type { NativePath } from '../native-path.ts'
-import { closing } from './closing.ts'
 import type { Directory } from './directory.ts'
 import type { Look } from './look.ts'
 import { pooled } from '../mounts/pool-calls.ts'
@@ -44,13 +43,15 @@ export async function whyUnchangeable(directory: Directory, mayOpenUp: boolean):
 /** Whether a new file in a directory may be given to this owner and group. */
 export async function mayGiveAway(directory: Directory, uid: number | undefined, gid: number | undefined): Promise<boolean> {
   if (process.platform !== 'linux' || (uid === undefined && gid === undefined)) return true
-  const mayChown = (handle: fs.promises.FileHandle): Promise<boolean> =>
-    handle.chown(uid ?? -1, gid ?? -1).then(
+  try {
+    await using handle = await pooled.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600)
+    return await handle.chown(uid ?? -1, gid ?? -1).then(
       () => true,
       (error: unknown) => errnoName(error) !== 'EPERM',
     )
-  // File servers and some other file systems do not support O_TMPFILE. The answer is then yes.
-  return closing(pooled.open(directory.at('.'), O_TMPFILE | O_WRONLY, 0o600), mayChown).catch(() => true)
+  } catch {
+    return true // File servers and some other file systems do not support O_TMPFILE.
+  }
 }
 
 export function mayChangeOwners(): boolean {

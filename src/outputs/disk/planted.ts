@@ -11,7 +11,6 @@
 import { basename, dirname, isAbsolute, join, sep } from 'node:path/posix'
 import { errnoName, notWritable, OutputFailure } from '../failures.ts'
 import { nativePath } from '../native-path.ts'
-import { closing } from './closing.ts'
 import { Directory, isWithin, readLink } from './directory.ts'
 import { lookAt, lookAtReal, type Look } from './look.ts'
 import { STICKY } from './permissions.ts'
@@ -40,7 +39,8 @@ const THIS_MACHINE: Machine = {
   lookAt: (path) => lookAtReal(nativePath(path)),
   async linkAt(path) {
     if ((await this.lookAt(path))?.kind !== 'symlink') return undefined
-    return closing(Directory.openReal(dirname(path)), (directory) => linkIn(directory, basename(path)))
+    await using directory = await Directory.openReal(dirname(path))
+    return await linkIn(directory, basename(path))
   },
 }
 

@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, renameSync, writeFileSync, type promises } from 'node:fs'
 import { dirname } from 'node:path'
 import { nativePath } from '../native-path.ts'
-import { closing } from './closing.ts'
 import { pooled } from '../mounts/pool-calls.ts'
 
 /** Has `fill` write `PATH.new-` and eight hex digits. Only a kill leaves that file, and recovery knows its name. Throws errno errors. */
@@ -14,7 +13,11 @@ export async function writeAside(
 ): Promise<void> {
   const aside = nativePath(`${path}.new-${randomBytes(4).toString('hex')}`)
   try {
-    await closing(pooled.open(aside, 'wx', mode), (file) => fill(file).then(() => (isDurable ? file.sync() : undefined)))
+    await using file = await pooled.open(aside, 'wx', mode)
+    await fill(file)
+    if (isDurable) await file.sync()
+    // A file server may report a failed write only here, which must come before the rename.
+    await file.close()
     await pooled.rename(aside, nativePath(path))
   } catch (error) {
     await pooled.rm(aside, { force: true })

@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { assert } from '../../core/lib/assert.ts'
 import { firstAfter } from '../../core/lib/bisect.ts'
 import { errnoName } from '../failures.ts'
-import { closing } from '../disk/closing.ts'
 import { BLOCK_BYTES, type Fingerprints } from './fingerprints.ts'
 import { nativePath } from '../native-path.ts'
 import type { OutputSource } from '../output-source.ts'
@@ -74,8 +73,8 @@ export class PresentBytes implements OutputSource {
 
 async function readInto(bytes: Buffer, path: string, position: number): Promise<number> {
   try {
-    const opening = pooled.open(nativePath(path), fs.constants.O_RDONLY | fs.constants.O_NONBLOCK)
-    return (await closing(opening, (handle) => handle.read(bytes, 0, bytes.length, position))).bytesRead
+    await using handle = await pooled.open(nativePath(path), fs.constants.O_RDONLY | fs.constants.O_NONBLOCK)
+    return (await handle.read(bytes, 0, bytes.length, position)).bytesRead
   } catch (error) {
     if (errnoName(error) === undefined) throw error
     return 0 // A delivery replaces a file that it cannot read.

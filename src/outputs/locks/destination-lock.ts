@@ -16,7 +16,6 @@ import { hostname } from 'node:os'
 import { basename, dirname } from 'node:path/posix'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToBytes } from '../../core/lib/path-bytes.ts'
-import { closing } from '../disk/closing.ts'
 import { Directory, namesIn } from '../disk/directory.ts'
 import { isOwn, STICKY } from '../disk/permissions.ts'
 import { errnoName, isGone } from '../failures.ts'
@@ -164,16 +163,15 @@ export class DestinationLock {
   /** Looks at the holders once. */
   async #removeDead(): Promise<'freed' | 'held' | 'impossible'> {
     try {
-      return await closing(this.#parent.child(this.#name), async (lock) => {
-        // In a directory like /tmp any user can make a lock, but cannot replace this user's files.
-        const isSticky = ((await pooled.stat(this.#parent.at('.'))).mode & STICKY) !== 0
-        if (isSticky && !isOwn(await pooled.stat(lock.at('.')))) return 'impossible'
-        const { dead, isFree } = this.#watch.judge(await namesIn(lock.at('.')))
-        for (const entry of dead) await pooled.rmdir(lock.at(entry))
-        if (!isFree) return 'held'
-        await pooled.rmdir(this.#parent.at(this.#name))
-        return 'freed'
-      })
+      await using lock = await this.#parent.child(this.#name)
+      // In a directory like /tmp any user can make a lock, but cannot replace this user's files.
+      const isSticky = ((await pooled.stat(this.#parent.at('.'))).mode & STICKY) !== 0
+      if (isSticky && !isOwn(await pooled.stat(lock.at('.')))) return 'impossible'
+      const { dead, isFree } = this.#watch.judge(await namesIn(lock.at('.')))
+      for (const entry of dead) await pooled.rmdir(lock.at(entry))
+      if (!isFree) return 'held'
+      await pooled.rmdir(this.#parent.at(this.#name))
+      return 'freed'
     } catch (error) {
       // The holder has just renewed or released the lock, or another member has just taken it.
       if (['ENOENT', 'ESTALE'].includes(errnoName(error) ?? '')) return (await this.#isParentThere()) ? 'held' : 'impossible'
@@ -207,7 +205,8 @@ async function shareLock(lock: Directory, home: fs.Stats): Promise<void> {
  * if the agent has no entry: another member has taken the lock over, or the agent was still waiting for it.
  */
 export async function clearLock(path: string, id: string): Promise<boolean> {
-  const lock = await closing(Directory.open(dirname(path)), (parent) => parent.child(basename(path))).catch(() => undefined)
+  await using parent = await Directory.open(dirname(path)).catch(() => undefined)
+  await using lock = await parent?.child(basename(path)).catch(() => undefined)
   if (lock === undefined) return false
   const own = (await namesIn(lock.at('.')).catch(() => [])).filter((entry) => entry.startsWith(`${id}.`))
   try {
@@ -215,8 +214,6 @@ export async function clearLock(path: string, id: string): Promise<boolean> {
     await pooled.rmdir(nativePath(path))
   } catch {
     // Another member has the lock by now, or will take it over.
-  } finally {
-    await lock.close()
   }
   return own.length > 0
 }

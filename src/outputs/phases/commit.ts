@@ -5,7 +5,6 @@
 import * as fs from 'node:fs'
 import { join, relative } from 'node:path'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
-import { closing } from '../disk/closing.ts'
 import { Looks } from '../disk/looks.ts'
 import type { OutputLock } from '../locks/output-lock.ts'
 import { closedMode, isTime, needsChange } from './adjusting.ts'
@@ -275,55 +274,55 @@ export class Commit {
   /** Runs `work` with the path of a staged entry. Another user may have put a link in the place of its stage. */
   async #withStaged(home: Directory, step: Step, work: (staged: NativePath) => Promise<void>): Promise<void> {
     const [stage, name] = splitPath(this.#staging.pathOf(step))
-    const opening = home.child(stage).catch((error: unknown) => {
+    await using directory = await home.child(stage).catch((error: unknown) => {
       throw isGone(error) ? disturbed(shownPath(this.#job, step.entry.path), error) : error
     })
-    await closing(opening, (directory) => work(directory.at(name)))
+    await work(directory.at(name))
   }
 
   /** Replaces an entry by two renames, on a file system that cannot exchange two names atomically. The name is missing for a moment. */
   async #renameTwice(directory: Directory, step: Step, staged: NativePath, old: Look): Promise<void> {
     const { entry, home, below: name } = step
     const path = directory.at(name)
-    await closing(directory.child(await this.#staging.stages.openOld(home, directory)), async (aside) => {
-      try {
-        await pooled.rename(path, aside.at(name))
-      } catch (error) {
-        if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
-        // A directory of a lower layer of an overlay file system cannot be renamed.
-        this.#hasChanged = true
-        await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name), true))
-        return pooled.rename(staged, path)
-      }
-      try {
-        await pooled.rename(staged, path)
-      } catch (error) {
-        await pooled.rename(aside.at(name), path)
-        throw errnoName(error) === 'ENOENT' ? disturbed(shownPath(this.#job, entry.path), error) : error
-      }
-    })
+    await using aside = await directory.child(await this.#staging.stages.openOld(home, directory))
+    try {
+      await pooled.rename(path, aside.at(name))
+    } catch (error) {
+      if (errnoName(error) !== 'EXDEV' || entry.path === '') throw error
+      // A directory of a lower layer of an overlay file system cannot be renamed.
+      this.#hasChanged = true
+      await remove(directory, name, old, mayGoWith(this.#job, entry.path, join(directory.real, name), true))
+      return await pooled.rename(staged, path)
+    }
+    try {
+      await pooled.rename(staged, path)
+    } catch (error) {
+      await pooled.rename(aside.at(name), path)
+      throw errnoName(error) === 'ENOENT' ? disturbed(shownPath(this.#job, entry.path), error) : error
+    }
   }
 
   /** Overwrites a file in place, because it cannot be replaced. */
   async #fill(directory: Directory, step: Step): Promise<void> {
     const { entry, offset } = step
-    await closing(this.#openFound(directory, step, O_RDWR), (handle) =>
-      writeSynced(handle, this.#job, async (copy) => {
-        await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
-        this.#hasChanged = true
-        this.#staging.checksums[step.index] = await checksumOf(handle, entry.bytes)
-        await finishFile(this.#job, step, handle.fd, directory)
-      }),
-    )
+    await using handle = await this.#openFound(directory, step, O_RDWR)
+    await writeSynced(handle, this.#job, async (copy) => {
+      await writeInto(handle, this.#job.source, { offset, bytes: entry.bytes }, copy)
+      this.#hasChanged = true
+      this.#staging.checksums[step.index] = await checksumOf(handle, entry.bytes)
+      await finishFile(this.#job, step, handle.fd, directory)
+    })
   }
 
   /** Closes a directory before private files come into it, or a file before it is overwritten in place. */
   async #close(directory: Directory, step: Step): Promise<void> {
-    const opening = this.#openFound(directory, step, step.action === 'fill' ? O_WRONLY : O_RDONLY)
-    await closing(opening, (handle) => handle.chmod(closedMode(step)!)).catch((error: unknown) => {
+    try {
+      await using handle = await this.#openFound(directory, step, step.action === 'fill' ? O_WRONLY : O_RDONLY)
+      await handle.chmod(closedMode(step)!)
+    } catch (error) {
       // The plan has refused the entries of other users, unless the order allows that hazard. Some file systems have no modes.
       if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(errnoName(error) ?? '')) throw error
-    })
+    }
   }
 
   /** Gives a kept entry its intended rights and time. */
@@ -336,13 +335,12 @@ export class Commit {
       await runInPool(path, setOwnerOfLink(path, step.rights))
       if (wantedUs !== undefined) await runInPool(path, setTimeAt(path, wantedUs))
     } else {
-      await closing(this.#openFound(directory, step, O_RDONLY), async (handle) => {
-        await this.#give(handle.fd, step)
-        if (kind === 'file' && wantedUs !== undefined) await runInPool(path, setTime(handle.fd, wantedUs))
-        await handle.sync()
-        const now = lookOf(await handle.stat({ bigint: true }))
-        if (!isOwn(now) && needsChange(this.#job, { ...step, found: now })) this.#unadjusted.set(step, now.mode)
-      })
+      await using handle = await this.#openFound(directory, step, O_RDONLY)
+      await this.#give(handle.fd, step)
+      if (kind === 'file' && wantedUs !== undefined) await runInPool(path, setTime(handle.fd, wantedUs))
+      await handle.sync()
+      const now = lookOf(await handle.stat({ bigint: true }))
+      if (!isOwn(now) && needsChange(this.#job, { ...step, found: now })) this.#unadjusted.set(step, now.mode)
     }
     this.#hasChanged = true
   }
@@ -452,8 +450,9 @@ export class Commit {
   }
 }
 
-function setMode(parent: Directory, name: string, mode: number): Promise<void> {
-  return closing(parent.child(name), (directory) => pooled.chmod(directory.at(''), mode))
+async function setMode(parent: Directory, name: string, mode: number): Promise<void> {
+  await using directory = await parent.child(name)
+  await pooled.chmod(directory.at(''), mode)
 }
 
 /** Moves a file to a name that must be free. Unlike rename(2), link(2) fails if the name was taken in the meantime. */

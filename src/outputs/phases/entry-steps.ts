@@ -11,7 +11,6 @@
  */
 import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
-import { closing } from '../disk/closing.ts'
 import { IN_DOUBT, MIN_BATCH_ENTRIES, REPLACEABLE } from '../disk/file-batches.ts'
 import { checksumIfEqual } from '../file-bytes.ts'
 import { findDelivered, type DeliveredEntry } from '../delivered.ts'
@@ -229,8 +228,8 @@ export async function checksumIfRight(
   { entry, offset }: PlannedEntry,
 ): Promise<number | undefined> {
   try {
-    const opening = pooled.open(directory.at(name), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
-    return await closing(opening, (handle) => checksumIfEqual(handle, source, { offset, bytes: entry.bytes }))
+    await using handle = await pooled.open(directory.at(name), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    return await checksumIfEqual(handle, source, { offset, bytes: entry.bytes })
   } catch (error) {
     if (errnoName(error) === 'EACCES' || errnoName(error) === 'EIO') return undefined // an unreadable file is replaced
     throw error

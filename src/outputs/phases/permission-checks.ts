@@ -1,7 +1,6 @@
 /** Finds the steps of a plan that would fail for a lack of permission. Without this, some would fail after others have changed files. */
 import * as fs from 'node:fs'
 import { allows } from '../../core/lib/hazards/hazard-table.ts'
-import { closing } from '../disk/closing.ts'
 import type { Directory } from '../disk/directory.ts'
 import type { Look } from '../disk/look.ts'
 import { isOwn, unlinkingIn, whyUnchangeable } from '../disk/permissions.ts'
@@ -58,7 +57,10 @@ async function checkReplaceable(job: Job, directory: Directory, { entry, home, b
   const mayUnlink = await unlinkingIn(directory, job.readOnly.mayOpen(home))
   if (!(await mayUnlink(below, found))) throw notWritable(shownPath(job, entry.path), 'the user that runs the agent may not replace it')
   // A directory must itself be writable to be moved, because the move rewrites its `..` entry.
-  if (found.kind === 'directory') await closing(directory.child(below), (old) => checkChangeable(old, true))
+  if (found.kind === 'directory') {
+    await using old = await directory.child(below)
+    await checkChangeable(old, true)
+  }
 }
 
 /** Some file servers let others than the owner set rights. So this sets the rights that the entry has already, and sees if that works. */
@@ -72,10 +74,13 @@ async function checkAdjustable(job: Job, directory: Directory, { entry, below, r
     await pooled.lchown(path, found.uid, found.gid).catch(refusing(NOT_TO_THEM))
   if (entry.kind === 'symlink' || (!needsMode && allows(job.placing, 'access-lost'))) return
   // Only a user who may change the permissions may set the time.
-  await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), (handle) => handle.chmod(found.mode)).catch((error: unknown) => {
+  try {
+    await using handle = await pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    await handle.chmod(found.mode)
+  } catch (error) {
     if (needsMode || errnoName(error) !== 'EPERM')
       return refusing('it belongs to another user, so the user that runs the agent may not change its permissions')(error)
     const lost = isGiven(rights, found) ? 'its new time' : 'its new permissions'
     throw OutputFailure.refused({ code: 'access-lost', params: { files: shownPath(job, entry.path), lost, variant: 'unadjusted' } }, error)
-  })
+  }
 }

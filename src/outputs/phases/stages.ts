@@ -8,7 +8,6 @@
  */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { closing } from '../disk/closing.ts'
 import type { Directory } from '../disk/directory.ts'
 import type { Base } from '../disk/directory.ts'
 import { DiskSyncs } from '../disk/disk-sync.ts'
@@ -234,11 +233,10 @@ export class Stages {
     const { uid, gid } = this.#job.rights
     if (uid === undefined && gid === undefined) return
     try {
-      await closing(home.child(name), async (stage) => {
-        const before = await pooled.stat(stage.at(''))
-        await pooled.chown(stage.at(''), uid ?? before.uid, gid ?? before.gid)
-        await pooled.chown(stage.at(''), before.uid, before.gid)
-      })
+      await using stage = await home.child(name)
+      const before = await pooled.stat(stage.at(''))
+      await pooled.chown(stage.at(''), uid ?? before.uid, gid ?? before.gid)
+      await pooled.chown(stage.at(''), before.uid, before.gid)
     } catch (error) {
       if (isGone(error)) throw disturbed(shownPath(this.#job, ''), error)
       if (errnoName(error) !== 'EPERM') throw error

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { closing } from '../disk/closing.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
 import { isDisturbed } from '../failures.ts'
 import type { OutputSource } from '../output-source.ts'
@@ -138,7 +137,8 @@ test('when a cleaner removes the empty file that a moved file should inherit fro
   const giveTo: OutputSource['giveTo'] = async (_path, _replaces, prepare) => {
     if (bed.tries++ > 0) return false
     fs.rmSync(stagesOf(bed.host)[0]!, { recursive: true })
-    await closing(fs.promises.open(join(temporaryDirectory(context), 'data'), 'w'), ({ fd }) => prepare(fd))
+    await using file = await fs.promises.open(join(temporaryDirectory(context), 'data'), 'w')
+    await prepare(file.fd)
     return false
   }
   await bed.deliver(Object.assign(source, { giveTo }))

@@ -12,7 +12,6 @@
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { TreeEntry } from '../../core/content/tree.ts'
-import { closing } from '../disk/closing.ts'
 import type { Directory } from '../disk/directory.ts'
 import { syncDirectory } from '../disk/directory.ts'
 import { MIN_BATCH_ENTRIES, type AtHome, type Done, type EntryToCreate, type RunBatch } from '../disk/file-batches.ts'
@@ -197,13 +196,12 @@ export class Staging {
       falseIfGone,
     )
     if (!isCloned) return false
-    await this.#in(step, path, (at) =>
-      closing(pooled.open(at, O_RDWR | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
-        await this.#job.directories.in(step.home, (home) => finishFile(this.#job, step, handle.fd, home))
-        await handle.sync()
-        this.stamps.set(step.index, await handle.stat({ bigint: true }))
-      }),
-    )
+    await this.#in(step, path, async (at) => {
+      await using handle = await pooled.open(at, O_RDWR | O_NOFOLLOW | O_NONBLOCK)
+      await this.#job.directories.in(step.home, (home) => finishFile(this.#job, step, handle.fd, home))
+      await handle.sync()
+      this.stamps.set(step.index, await handle.stat({ bigint: true }))
+    })
     return true
   }
 
@@ -357,12 +355,11 @@ export class Staging {
     const checksum = this.checksums[step.index]!
     if (found.bytes !== step.entry.bytes) return false
     if (checksum < 0 || (found.mode & 0o400) === 0) return true
-    return this.#in(step, this.pathOf(step), (path) =>
-      closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
-        this.stamps.set(step.index, await handle.stat({ bigint: true }))
-        return (await checksumOf(handle, found.bytes)) === checksum
-      }),
-    )
+    return this.#in(step, this.pathOf(step), async (path) => {
+      await using handle = await pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+      this.stamps.set(step.index, await handle.stat({ bigint: true }))
+      return (await checksumOf(handle, found.bytes)) === checksum
+    })
   }
 
   #isClosedOff(step: Step): Promise<boolean> {

@@ -6,7 +6,6 @@
 import * as fs from 'node:fs'
 import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
-import { closing } from '../disk/closing.ts'
 import { namesIn, readLink, syncDirectory, type Directory } from '../disk/directory.ts'
 import { lookAt, type Look } from '../disk/look.ts'
 import { isOwn } from '../disk/permissions.ts'
@@ -92,7 +91,9 @@ async function isTwin(copy: string, { found, isFilled }: EndangeredFile, path: N
   if (twin.dev === found.dev && twin.inode === found.inode) return isFilled !== true && found.links === 2
   try {
     if (found.kind === 'symlink') return (await readLink(nativePath(copy))) === (await readLink(path))
-    return await closing(openToRead(nativePath(copy)), (first) => closing(openToRead(path), (second) => haveSameBytes(first, second)))
+    await using first = await openToRead(nativePath(copy))
+    await using second = await openToRead(path)
+    return await haveSameBytes(first, second)
   } catch {
     return false
   }
@@ -177,16 +178,14 @@ function mayLink({ isFilled, found }: EndangeredFile): boolean {
 }
 
 /** The copy gets the file's permission bits and time, and its owner if this user may give files away. */
-function copy(from: NativePath, to: NativePath): Promise<void> {
-  return closing(openToRead(from), (source) =>
-    closing(pooled.open(to, 'wx', 0o600), async (target) => {
-      const { mode, uid, gid, atime, mtime } = await source.stat()
-      await copyBytes(source, target)
-      // The bytes matter, and not every user or file system can set the rest.
-      await Promise.allSettled([target.chown(uid, gid), target.chmod((mode & 0o777) | 0o400), target.utimes(atime, mtime)])
-      await target.sync()
-    }),
-  )
+async function copy(from: NativePath, to: NativePath): Promise<void> {
+  await using source = await openToRead(from)
+  await using target = await pooled.open(to, 'wx', 0o600)
+  const { mode, uid, gid, atime, mtime } = await source.stat()
+  await copyBytes(source, target)
+  // The bytes matter, and not every user or file system can set the rest.
+  await Promise.allSettled([target.chown(uid, gid), target.chmod((mode & 0o777) | 0o400), target.utimes(atime, mtime)])
+  await target.sync()
 }
 
 function openToRead(path: NativePath): Promise<fs.promises.FileHandle> {

@@ -3,10 +3,9 @@
  * installed agent or another user has made it, or if the log is damaged. A release would then forget its hook, and an undo would go
  * back too far.
  */
-import { open, type FileHandle } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { historySchema } from '../../agent/deliveries/releases/history.ts'
-import { closing } from '../../outputs/disk/closing.ts'
 import { HISTORY } from '../../outputs/release-links.ts'
 import { inDestination, READ_FLAGS } from '../shared/release-log.ts'
 
@@ -18,9 +17,10 @@ export interface LastSwitch {
 
 /** Undefined if there is none, or the history cannot be read. A release or an undo reports the latter itself. */
 export function readLastSwitch(dest: string): Promise<LastSwitch | undefined> {
-  const read = async (file: FileHandle): Promise<LastSwitch | undefined> => {
+  const read = async (held: string): Promise<LastSwitch | undefined> => {
+    await using file = await open(join(held, HISTORY), READ_FLAGS)
     const last = historySchema.acceptJson(await file.readFile())?.switches.findLast(({ state }) => state === 'done')
     return last && { id: last.deliveryId, hook: last.hookName }
   }
-  return inDestination(dest, (held) => closing(open(join(held, HISTORY), READ_FLAGS), read)).catch(() => undefined)
+  return inDestination(dest, read).catch(() => undefined)
 }

@@ -12,7 +12,6 @@ import { fail } from '../../agent/base/errors.ts'
 import { archivedRelease, type ArchivedRelease } from '../../agent/deliveries/orders/destinations/archived-release.ts'
 import { historyOf } from '../../core/delivery/destination/release-history.ts'
 import { asRecord, parseJson } from '../../core/lib/unknown-values.ts'
-import { closing } from '../../outputs/disk/closing.ts'
 import { isGuarded, openTrusted } from '../../outputs/disk/planted.ts'
 import { sharingGroupOf, showToGroup } from '../../agent/deliveries/releases/sharing-group.ts'
 import { writeAside } from '../../outputs/disk/write-aside.ts'
@@ -112,15 +111,13 @@ async function readOthersEntries(dest: string): Promise<{ entries: ArchivedRelea
   for (const name of names.filter((one) => GROUP_LOG.test(one)).slice(0, MAX_LOGINS)) {
     const [path, user] = [join(dest, name), Number(GROUP_LOG.exec(name)![1])]
     if (user === process.getuid?.()) continue
-    const read = async (file: FileHandle): Promise<ArchivedRelease[]> => {
+    try {
+      await using file = await open(path, READ_FLAGS)
       const stats = await file.stat()
       if (stats.uid !== user) throw new Error(`it belongs to the user ${stats.uid}`)
       const { entries } = asRecord(stats.isFile() && stats.size <= MAX_GROUP_LOG_BYTES && parseJson(await file.readFile('utf8')))
       if (!Array.isArray(entries)) throw new Error('it is damaged')
-      return validEntries(entries)
-    }
-    try {
-      found.entries.push(...(await closing(open(path, READ_FLAGS), read)))
+      found.entries.push(...validEntries(entries))
       found.users.push(user)
     } catch (error) {
       found.warnings.push(ignoredFor(path, explainError(error)))
@@ -136,21 +133,20 @@ function ignoredFor(path: string, reason: string): string {
 async function readFrom(path: string): Promise<FoundLog | { readonly fault: string }> {
   const ignored = (reason: string): { fault: string } => ({ fault: ignoredFor(path, reason) })
   try {
-    return await closing(open(path, READ_FLAGS), async (file) => {
-      const { uid, mode } = await file.stat()
-      if (uid !== process.getuid?.()) return ignored(`it belongs to the user ${uid}`)
-      const { entries, hooks, hookTimeoutsMs } = asRecord(parseJson(await file.readFile('utf8')))
-      if (!Array.isArray(entries)) return ignored('it is damaged')
-      const found = {
-        path,
-        entries: validEntries(entries),
-        hooks: asRecord(hooks) as ReleaseLog['hooks'],
-        hookTimeoutsMs: validTimeouts(hookTimeoutsMs),
-        warnings: [],
-      }
-      if ((mode & 0o022) === 0 || Object.keys(found.hooks).length === 0) return found
-      return { ...found, hooks: {}, warnings: [`The commands in ${path} are ignored, because other users may write it (chmod go-w).`] }
-    })
+    await using file = await open(path, READ_FLAGS)
+    const { uid, mode } = await file.stat()
+    if (uid !== process.getuid?.()) return ignored(`it belongs to the user ${uid}`)
+    const { entries, hooks, hookTimeoutsMs } = asRecord(parseJson(await file.readFile('utf8')))
+    if (!Array.isArray(entries)) return ignored('it is damaged')
+    const found = {
+      path,
+      entries: validEntries(entries),
+      hooks: asRecord(hooks) as ReleaseLog['hooks'],
+      hookTimeoutsMs: validTimeouts(hookTimeoutsMs),
+      warnings: [],
+    }
+    if ((mode & 0o022) === 0 || Object.keys(found.hooks).length === 0) return found
+    return { ...found, hooks: {}, warnings: [`The commands in ${path} are ignored, because other users may write it (chmod go-w).`] }
   } catch (error) {
     const errno = errnoOf(error)
     return errno === 'ENOENT' || errno === 'ENOTDIR' ? { path, entries: [], hooks: {}, warnings: [] } : ignored(explainError(error))

@@ -6,7 +6,6 @@ import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
 import { differencesAt, type Depth } from '../../../outputs/differences.ts'
-import { closing } from '../../../outputs/disk/closing.ts'
 import { NOT_ORDERED } from '../../../outputs/disk/rights.ts'
 import { nativePath } from '../../../outputs/native-path.ts'
 import { explainError } from '../../base/errno.ts'
@@ -77,9 +76,10 @@ export async function restorePrograms(workspace: Workspace, folder: Folder): Pro
       await handle.sync()
     }
     await layout
-      .inDirectory(dirname(path), NOT_ORDERED, (parent) =>
-        closing(pooled.open(parent.at(basename(path)), O_RDONLY | O_NOFOLLOW | O_NONBLOCK), restore),
-      )
+      .inDirectory(dirname(path), NOT_ORDERED, async (parent) => {
+        await using handle = await pooled.open(parent.at(basename(path)), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+        await restore(handle)
+      })
       .catch((error: unknown) => {
         // If it is unknown what hooks have altered, the failure is ignored. A hook may have removed the bit and given the file to another
         // user.

@@ -5,7 +5,6 @@
 import * as fs from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
-import { closing } from '../../../outputs/disk/closing.ts'
 import { isWithin, namesIn, readLink } from '../../../outputs/disk/directory.ts'
 import { lookAt, type Look } from '../../../outputs/disk/look.ts'
 import { goneOrThrow } from '../../../outputs/failures.ts'
@@ -185,7 +184,9 @@ async function isSameAs(path: string, found: Look, other: string): Promise<boole
     const twin = await lookAt(nativePath(real))
     if (twin?.kind !== 'file' || twin.bytes !== found.bytes) return false
     if (twin.dev === found.dev && twin.inode === found.inode) return true
-    return await closing(open(path), (first) => closing(open(real), (second) => haveSameBytes(first, second)))
+    await using first = await open(path)
+    await using second = await open(real)
+    return await haveSameBytes(first, second)
   } catch {
     return false
   }

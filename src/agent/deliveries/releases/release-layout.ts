@@ -17,7 +17,6 @@
 import * as fs from 'node:fs'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { DestinationLock, lockNameOf } from '../../../outputs/locks/destination-lock.ts'
-import { closing } from '../../../outputs/disk/closing.ts'
 import { Directory, isWithin, namesIn, O_PATH, Roots } from '../../../outputs/disk/directory.ts'
 import { lookAt, lookOf, type Look } from '../../../outputs/disk/look.ts'
 import { Mounts } from '../../../outputs/mounts/mounts.ts'
@@ -139,9 +138,13 @@ export class Layout {
   }
 
   /** Undefined if the notes are missing or cannot be read. The products then count as the machine's own files. */
-  readProducts(folder: string): Promise<Buffer | undefined> {
-    const opening = pooled.open(this.#dest.at(PRODUCTS + folder), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
-    return closing(opening, (handle) => handle.readFile()).catch(() => undefined)
+  async readProducts(folder: string): Promise<Buffer | undefined> {
+    try {
+      await using handle = await pooled.open(this.#dest.at(PRODUCTS + folder), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+      return await handle.readFile()
+    } catch {
+      return undefined
+    }
   }
 
   /** Without bytes the notes are removed. */
@@ -297,11 +300,14 @@ export class Layout {
   async inDirectory<T>(path: string, rights: OrderedRights, work: (directory: Directory) => Promise<T>): Promise<T> {
     const enter = async (parent: Directory, [name, ...rest]: readonly string[]): Promise<T> => {
       if (name === undefined) return work(parent)
-      if (parent === this.#dest && name === SHARED && (await lookAt(parent.at(name)))?.kind === 'symlink')
-        return closing(this.#followShared(), (child) => enter(child, rest))
+      if (parent === this.#dest && name === SHARED && (await lookAt(parent.at(name)))?.kind === 'symlink') {
+        await using child = await this.#followShared()
+        return await enter(child, rest)
+      }
       await makeDirectory(parent, name, rights)
       if (parent === this.#dest) await this.#openToGroup(name)
-      return closing(parent.child(name), (child) => enter(child, rest))
+      await using child = await parent.child(name)
+      return await enter(child, rest)
     }
     return enter(this.#dest, path.split('/'))
   }
@@ -319,10 +325,13 @@ export class Layout {
   /** Lets the group add entries to one of this user's directories at the top, if the group may enter it. */
   async #openToGroup(name: string): Promise<void> {
     if (this.#group === undefined) return
-    await closing(pooled.open(this.#dest.at(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW), async (directory) => {
+    try {
+      await using directory = await pooled.open(this.#dest.at(name), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
       const { uid, gid, mode } = await directory.stat()
       if (uid === process.getuid?.() && gid === this.#group && (mode & 0o070) === 0o050) await directory.chmod((mode & 0o7777) | 0o2020)
-    }).catch(() => undefined) // This login's own work does not need it, and another login's error names the directory.
+    } catch {
+      // This login's own work does not need it, and another login's error names the directory.
+    }
   }
 
   /**
@@ -342,7 +351,7 @@ export class Layout {
 
   /** Refuses a link `shared` that root may not follow, even if nothing is written there. Its hooks would follow the release's links. */
   async checkSharedLink(): Promise<void> {
-    if (isGuarded(this.path)) await closing(this.#openShared(), () => Promise.resolve()).catch(goneOrThrow)
+    if (isGuarded(this.path)) await this.#openShared().then((shared) => shared.close(), goneOrThrow)
   }
 
   /** Where a group shares DEST, a directory that the group may write counts as the own one of each of its users. */
@@ -387,18 +396,18 @@ export class Layout {
   }
 
   async #inReleases<T>(work: (releases: Directory) => Promise<T>): Promise<T> {
-    return closing(this.#dest.child(RELEASES), work)
+    await using releases = await this.#dest.child(RELEASES)
+    return await work(releases)
   }
 }
 
 const NOUNS = { file: 'a file', directory: 'a directory', symlink: 'a symbolic link', other: 'a device, pipe or socket' } as const
 
 async function inParent<T>(path: string, roots: readonly string[], work: (parent: Directory, name: string) => Promise<T>): Promise<T> {
-  return closing(openTrusted(dirname(path)), async (parent) => {
-    const allowed = await Roots.find(roots)
-    allowed.check(parent.real, path)
-    return work(parent, basename(path))
-  })
+  await using parent = await openTrusted(dirname(path))
+  const allowed = await Roots.find(roots)
+  allowed.check(parent.real, path)
+  return await work(parent, basename(path))
 }
 
 /** Whether `parent` has a directory of this name. Errors: release-in-the-way, if something else has the name. */

@@ -3,7 +3,6 @@ import { createHash } from 'node:crypto'
 import * as fs from 'node:fs'
 import { hostname } from 'node:os'
 import { carriedBits, type TreeEntry } from '../../../core/content/tree.ts'
-import { closing } from '../../../outputs/disk/closing.ts'
 import { namesIn, readLink, type Directory } from '../../../outputs/disk/directory.ts'
 import { lookAt } from '../../../outputs/disk/look.ts'
 import { createEntryInPool } from '../../../outputs/disk/new-entry.ts'
@@ -66,15 +65,12 @@ async function copyEntry(from: Directory, name: string, to: Directory, newName: 
   const [mode, rights] = [found.mode & carriedBits(kind), { mode: undefined, uid, gid, umask: 0 }]
   if (kind === 'symlink') return copy(to, newName, { kind, mode, target: await readLink(from.at(name)) }, rights)
   if (kind === 'file') {
-    return closing(pooled.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK), (handle) =>
-      copy(to, newName, { kind, mode, pieces: handle.createReadStream({ autoClose: false }) }, rights),
-    )
+    await using handle = await pooled.open(from.at(name), fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK)
+    return await copy(to, newName, { kind, mode, pieces: handle.createReadStream({ autoClose: false }) }, rights)
   }
   await copy(to, newName, { kind, mode }, rights)
-  await closing(from.child(name), (source) =>
-    closing(to.child(newName), async (target) => {
-      for (const inside of await namesIn(source.at('.'))) await copyEntry(source, inside, target, inside)
-      await target.sync()
-    }),
-  )
+  await using source = await from.child(name)
+  await using target = await to.child(newName)
+  for (const inside of await namesIn(source.at('.'))) await copyEntry(source, inside, target, inside)
+  await target.sync()
 }

@@ -5,7 +5,6 @@
 import { constants } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { Manifest } from '../../../core/content/manifest.ts'
-import { closing } from '../../../outputs/disk/closing.ts'
 import { namesIn } from '../../../outputs/disk/directory.ts'
 import { openTrusted } from '../../../outputs/disk/planted.ts'
 import { EarlyStage, type ArrivingSource, type RoomForStages } from '../../../outputs/early-stage.ts'
@@ -56,14 +55,13 @@ export async function matchesManifest(path: NativePath, findManifest: () => Mani
   try {
     const manifest = findManifest()
     if (manifest?.isComplete !== true) return undefined
-    return await closing(pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK), async (handle) => {
-      for (let chunk = 0; chunk < manifest.knownChunks; chunk++) {
-        const bytes = Buffer.allocUnsafe(manifest.chunkBytes(chunk))
-        const { bytesRead } = await handle.read(bytes, 0, bytes.length, manifest.chunkOffset(chunk))
-        if (!manifest.verifyChunk(chunk, bytes.subarray(0, bytesRead))) return false
-      }
-      return true
-    })
+    await using handle = await pooled.open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    for (let chunk = 0; chunk < manifest.knownChunks; chunk++) {
+      const bytes = Buffer.allocUnsafe(manifest.chunkBytes(chunk))
+      const { bytesRead } = await handle.read(bytes, 0, bytes.length, manifest.chunkOffset(chunk))
+      if (!manifest.verifyChunk(chunk, bytes.subarray(0, bytesRead))) return false
+    }
+    return true
   } catch {
     return undefined // The output then judges the file by its stamp.
   }
@@ -81,26 +79,24 @@ export async function clearAside(path: string): Promise<boolean> {
   const groups = ASIDE_NAME.exec(basename(path))?.groups
   if (groups === undefined) return true // not a name of ours: never touched
   if (!(await isThere(path))) return true
-  return closing(openTrusted(dirname(path)), async (parent) => {
-    const aside = basename(path)
-    const stem = groups['stem']?.slice(0, -1)
-    const restore = async (from: NativePath, name: string): Promise<void> => {
-      if ((await lookAt(parent.at(name))) === undefined) await pooled.rename(from, parent.at(name))
-    }
-    if (groups['old'] !== undefined && stem !== undefined) {
-      // A stem of this length may have been truncated, so the original name is unknown, and a person has to decide.
-      if (Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
-      await restore(parent.at(aside), stem)
-    } else if (groups['old'] !== undefined && (await lookAt(parent.at(aside)))?.kind === 'directory') {
-      await closing(parent.child(aside), async (old) => {
-        for (const name of await namesIn(old.at('.'))) await restore(old.at(name), name)
-      })
-    }
-    const isRemoved = await removeTree(parent, aside)
-    // The journal forgets the aside next, and another power cut must not bring it back.
-    await parent.sync()
-    return isRemoved
-  })
+  await using parent = await openTrusted(dirname(path))
+  const aside = basename(path)
+  const stem = groups['stem']?.slice(0, -1)
+  const restore = async (from: NativePath, name: string): Promise<void> => {
+    if ((await lookAt(parent.at(name))) === undefined) await pooled.rename(from, parent.at(name))
+  }
+  if (groups['old'] !== undefined && stem !== undefined) {
+    // A stem of this length may have been truncated, so the original name is unknown, and a person has to decide.
+    if (Buffer.byteLength(stem) >= MAX_STEM_BYTES) return false
+    await restore(parent.at(aside), stem)
+  } else if (groups['old'] !== undefined && (await lookAt(parent.at(aside)))?.kind === 'directory') {
+    await using old = await parent.child(aside)
+    for (const name of await namesIn(old.at('.'))) await restore(old.at(name), name)
+  }
+  const isRemoved = await removeTree(parent, aside)
+  // The journal forgets the aside next, and another power cut must not bring it back.
+  await parent.sync()
+  return isRemoved
 }
 
 async function isThere(path: string): Promise<boolean> {

@@ -1,7 +1,6 @@
 /** Refuses an order that cannot be carried out at its destination, before anything is fetched. */
 import { basename, dirname, join, relative } from 'node:path'
 import { placesOf } from '../../../../core/delivery/source-names.ts'
-import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory, isWithin, namesIn } from '../../../../outputs/disk/directory.ts'
 import { lookAt, type Look } from '../../../../outputs/disk/look.ts'
 import { Mounts } from '../../../../outputs/mounts/mounts.ts'
@@ -75,11 +74,10 @@ async function firstLost(source: string, dest: string, placing: Placing): Promis
   return findIn(source, (path, found) => found.kind !== 'directory' && !excludes(path, found))
 }
 
-function findIn(directory: string, isMeant: (path: string, found: Look) => boolean): Promise<string | undefined> {
-  return closing(Directory.open(dirname(directory)), async (parent) => {
-    const found = await lookAt(parent.at(basename(directory)))
-    return found && findStaying(parent, basename(directory), found, async (path, look) => !isMeant(path, look))
-  })
+async function findIn(directory: string, isMeant: (path: string, found: Look) => boolean): Promise<string | undefined> {
+  await using parent = await Directory.open(dirname(directory))
+  const found = await lookAt(parent.at(basename(directory)))
+  return found && (await findStaying(parent, basename(directory), found, async (path, look) => !isMeant(path, look)))
 }
 
 /** Refuses a plain delivery to a destination of releases, and one that would remove such a destination or its releases. */

@@ -12,7 +12,6 @@ import { buildSealed, ManifestAuthor } from '../../../../core/content/manifest-a
 import type { Signer } from '../../../../core/content/primitives.ts'
 import { encodeTree, sortTree, treeFileBytes, type TreeEntry } from '../../../../core/content/tree.ts'
 import { concatBytes } from '../../../../core/lib/bytes.ts'
-import { closing } from '../../../../outputs/disk/closing.ts'
 import { Directory } from '../../../../outputs/disk/directory.ts'
 import { removeTree } from '../../../../outputs/removal.ts'
 import { openStore, type Store, type StoredContent, type StoreEvent, type StoreOptions } from '../store.ts'
@@ -118,7 +117,10 @@ export async function put(store: Store, sample: Sample, name: string = 'sample')
 /** A directory that is removed after the test. */
 export function temporaryDirectory(context: TestContext, parent: string = tmpdir()): string {
   const path = fs.mkdtempSync(join(parent, 'polycast-store-'))
-  context.after(() => closing(Directory.open(parent), (directory) => removeTree(directory, basename(path))))
+  context.after(async () => {
+    await using directory = await Directory.open(parent)
+    await removeTree(directory, basename(path))
+  })
   return path
 }
 
