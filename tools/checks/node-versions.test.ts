@@ -3,7 +3,7 @@ import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { OLDEST_NODE, REQUIRED_NODE } from '#src/core/lib/runtime/node-versions.js'
+import { canRunProgram, OLDEST_NODE, REQUIRED_NODE } from '#src/core/lib/runtime/node-versions.js'
 import { NODE_VERSION } from '#src/ssh/operator/program/pinned-packages.js'
 
 const ROOT = path.join(import.meta.dirname, '../../..')
@@ -21,8 +21,13 @@ test('package.json, the installer, the action and the workflow name the required
 })
 
 test('the binary and the types are those of the oldest Node', () => {
-  assert.ok(NODE_VERSION.startsWith(`${OLDEST_NODE}.`))
-  assert.ok(devDependencies['@types/node']!.startsWith(`^${OLDEST_NODE}.`))
+  const major = parseInt(OLDEST_NODE, 10)
+  assert.ok(NODE_VERSION.startsWith(`${major}.`) && canRunProgram(NODE_VERSION))
+  assert.ok(devDependencies['@types/node']!.startsWith(`^${major}.`))
+})
+
+test('versions are compared by their numbers', () => {
+  assert.deepEqual(['', '22.24.0', '24.2.0', '24.11.0', '25.0.0', '100.0.0'].filter(canRunProgram), ['24.11.0', '25.0.0', '100.0.0'])
 })
 
 test('below the oldest Node, the command says in one line what to install', () => {
@@ -32,7 +37,7 @@ test('below the oldest Node, the command says in one line what to install', () =
 })
 
 test('on the oldest Node, the command works', () => {
-  const { status, stderr } = runAs(`${OLDEST_NODE}.0.0`, 'dist/bundle/polycast.cjs', '--version')
+  const { status, stderr } = runAs(`${OLDEST_NODE}.0`, 'dist/bundle/polycast.cjs', '--version')
   assert.deepEqual([status, stderr], [0, ''])
 })
 
