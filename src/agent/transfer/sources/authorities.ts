@@ -9,7 +9,7 @@ import path from 'node:path'
 import { createSecureContext, getCACertificates, rootCertificates, type SecureContext } from 'node:tls'
 import { fail } from '../../base/errors.ts'
 import { explainError } from '../../base/errno.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { SourceTls } from './source-tls.ts'
 import { lenientTextOf } from '../../base/files/text-file.ts'
 

@@ -188,7 +188,7 @@ export class UpdateMaker {
 
   #updateOf(ids: Pair<string>): Update {
     const { versions, dataPlane } = this.#parts
-    const update = this.#updates.get(keyOf(ids)) ?? { ids, comparison: versions.call('compare', ids), askedAt: new Map() }
+    const update: Update = this.#updates.get(keyOf(ids)) ?? { ids, comparison: versions.call('compare', ids), askedAt: new Map() }
     remember(this.#updates, keyOf(ids), update, MAX_UPDATES, (oldest) => {
       // A difference that is in use stays until it is evicted.
       oldest.published?.then(({ ticket }) => dataPlane.remove(ticket.swarmId)).catch(() => undefined)

@@ -19,7 +19,7 @@ import { hasSeedRole, PeerCheck } from '../../../base/certificates/peer-check.ts
 import { explainFailure, FOREIGN_TLS, isPlainText } from '../../../base/network/connection-failure.ts'
 import { awakeClock, type Clock } from '../../../base/time/clock.ts'
 import { EXIT_PROTOCOL, isWorthLeavingTls } from './tls-exit.ts'
-import { remember } from '../../../base/remember.ts'
+import { remember } from '../../../../core/lib/remember.ts'
 
 /** The ALPN names of members' connections to the port for deliveries. docs/specs/22-outbound.md has the last two. */
 const PROTOCOLS = { standing: 'polycast-standing', splice: 'polycast-splice', link: 'polycast' } as const
