@@ -98,7 +98,7 @@ export const ROOMS: readonly Room[] = [
     about:
       '`codec/`: the wire format of memberlist and Serf; `swim/`: membership (SWIM with Lifeguard); `serf/`: tags, events, queries ' +
       "and keys; `state/`: each node's keys, known to all; `broadcast/`: the trees that carry events; `outbound/`: members that do not gossip. `gossip-machine.ts` joins them",
-    packages: ['re2js'],
+    packages: ['re2js', 'ipaddr.js', '@exodus/bytes/crc.js'],
     mayImport: ['src/core/lib', 'src/core/wire', 'src/core/content'],
     isPure: true,
   },

@@ -20,6 +20,8 @@ test('addresses are read and written as they are', () => {
   assert.equal(Buffer.from(ipBytes('64:ff9b::192.0.2.1')!).toString('hex'), '0064ff9b0000000000000000c0000201')
   assert.equal(Buffer.from(ipBytes('fe80::1%eth0')!).toString('hex'), `fe80${'00'.repeat(13)}01`)
   assert.equal(ipText(ipBytes('::ffff:127.0.0.1')!), '127.0.0.1')
+  assert.equal(ipText(ipBytes('::127.0.0.1')!), '::7f00:1')
+  for (const text of ['127.1', '0177.0.0.1', '0x7f.0.0.1', '2130706433', '::ffff:0177.0.0.1']) assert.equal(ipBytes(text), undefined, text)
   for (const text of ['', 'n1', '1.2.3', '1.2.3.4.5', 'fe80:::1', '300.1.1.1']) assert.equal(ipBytes(text), undefined, text)
 })
 

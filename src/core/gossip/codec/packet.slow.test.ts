@@ -5,11 +5,10 @@
 import * as fc from 'fast-check'
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { crc32 as zlibCrc32 } from 'node:zlib'
+import { crc32 } from 'node:zlib'
 import { concatBytes, utf8Encode } from '../../lib/bytes.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { compress } from './compression.ts'
-import { crc32 } from './crc32.ts'
 import {
   anyPacketMessage,
   broken,
@@ -68,8 +67,8 @@ const nacks = (count: number): PacketMessage[] => Array.from({ length: count }, 
 
 test('the checksum is the one of zlib', async () => {
   await fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
-      assert.equal(crc32(bytes), zlibCrc32(bytes))
+    fc.property(fc.uint8Array({ minLength: 1, maxLength: 600, size: 'max' }), (bytes) => {
+      assert.equal(Buffer.from(composePacket([bytes], PLAIN, true)).readUInt32BE(1), crc32(bytes))
     }),
   )
 })

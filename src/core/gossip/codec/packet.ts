@@ -9,13 +9,13 @@
  * A sender adds each layer at most once, in this order. A receiver accepts nested compounds and compressed layers within the limits below,
  * so the work that a packet of 64 KiB can cause is bounded. One bad part does not spoil the others.
  */
+import { crc32 } from '@exodus/bytes/crc.js'
 import { assert } from '../../lib/assert.ts'
 import { concatBytes } from '../../lib/bytes.ts'
 import { Reader } from '../../wire/reader.ts'
 import { isWireError, wireError, type WireError } from '../../wire/wire-error.ts'
 import { Writer } from '../../wire/writer.ts'
 import { compress, decompress } from './compression.ts'
-import { crc32 } from './crc32.ts'
 import type { Framing } from './framing.ts'
 import { decrypt, encrypt, encryptionOverhead } from './keyring.ts'
 import { addLabel, LABEL_HEADER_BYTES, removeLabel } from './label.ts'

@@ -12,6 +12,7 @@
  * Members whose names contain a line break are left out. The last line on each subject wins. A clock is the last time that was seen.
  * Malformed lines are skipped, since the end of the file may be cut off.
  */
+import ipaddr from 'ipaddr.js'
 import { assert } from '../../lib/assert.ts'
 import { isRecord, parseJson } from '../../lib/unknown-values.ts'
 import type { Endpoint } from '../codec/memberlist-messages.ts'
@@ -149,39 +150,14 @@ export function aliveLine(name: string, endpoint: Endpoint): string {
 export function formatEndpoint({ address, port }: Endpoint): string {
   assert(address.length === 4 || address.length === 16, 'an address of 4 or 16 bytes')
   if (address.length === 4) return `${address.join('.')}:${port}`
-  const groups = Array.from({ length: 8 }, (_, index) => ((address[2 * index]! << 8) | address[2 * index + 1]!).toString(16))
-  return `[${groups.join(':')}]:${port}`
+  return `[${new ipaddr.IPv6([...address]).toNormalizedString()}]:${port}`
 }
 
 export function parseEndpoint(text: string): Endpoint | undefined {
   const match = /^(?:\[(?<six>[0-9a-fA-F:.]+)\]|(?<four>[0-9.]+)):(?<port>\d{1,5})$/.exec(text)
   const { six, four, port } = match?.groups ?? {}
-  const address = four !== undefined ? parseFour(four) : six !== undefined ? parseSix(six) : undefined
+  const isValid = four === undefined ? six !== undefined && ipaddr.IPv6.isValid(six) : ipaddr.IPv4.isValidFourPartDecimal(four)
   const number = Number(port)
-  return address === undefined || !(number > 0 && number < 65536) ? undefined : { address, port: number }
-}
-
-function parseFour(text: string): Uint8Array | undefined {
-  const parts = text.split('.')
-  if (parts.length !== 4 || !parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) < 256)) return undefined
-  return Uint8Array.from(parts.map(Number))
-}
-
-function parseSix(text: string): Uint8Array | undefined {
-  const last = /[^:]*$/.exec(text)![0]
-  const tail = last.includes('.') ? parseFour(last) : undefined
-  if (last.includes('.') && tail === undefined) return undefined
-  const whole = tail === undefined ? text : text.slice(0, -last.length) + hextets(tail).join(':')
-  const sides = whole.split('::').map((side) => (side === '' ? [] : side.split(':')))
-  if (sides.length > 2) return undefined
-  const [before = [], after] = sides
-  const missing = 8 - before.length - (after?.length ?? 0)
-  if (after === undefined ? missing !== 0 : missing < 1) return undefined
-  const groups = [...before, ...Array.from({ length: missing }, () => '0'), ...(after ?? [])]
-  if (!groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group))) return undefined
-  return Uint8Array.from(groups.flatMap((group) => [parseInt(group, 16) >> 8, parseInt(group, 16) & 0xff]))
-}
-
-function hextets(four: Uint8Array): string[] {
-  return [((four[0]! << 8) | four[1]!).toString(16), ((four[2]! << 8) | four[3]!).toString(16)]
+  if (!isValid || !(number > 0 && number < 65536)) return undefined
+  return { address: Uint8Array.from(ipaddr.parse((four ?? six)!).toByteArray()), port: number }
 }

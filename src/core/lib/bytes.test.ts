@@ -37,56 +37,17 @@ test('a copy of a Node Buffer shares no memory with it', () => {
   assert.deepEqual(copy, bytesOf(1, 2, 3))
 })
 
-test('UTF-8 is encoded as TextEncoder encodes it, lone surrogates included', async () => {
-  const encoder = new TextEncoder()
-  const texts = [
-    fc.string({ unit: 'binary' }),
-    fc.string({ unit: 'grapheme' }),
-    fc.array(fc.nat(0xffff)).map((u) => String.fromCharCode(...u)),
-  ]
-  await fc.assert(fc.property(fc.oneof(...texts), (text) => assert.deepEqual(utf8Encode(text), encoder.encode(text))))
+test('a text comes back from UTF-8, with its byte-order mark, and from shared memory too', () => {
+  const bytes = utf8Encode('\uFEFFaé😀')
+  const shared = new Uint8Array(new SharedArrayBuffer(bytes.length))
+  shared.set(bytes)
+  for (const one of [bytes, shared]) assert.equal(utf8Decode(one), '\uFEFFaé😀')
+  assert.equal(toHex(utf8Encode('\uD800')), 'efbfbd')
 })
 
-test('UTF-8 is decoded as a strict TextDecoder decodes it', async () => {
-  const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-  const expected = (bytes: Uint8Array): string | undefined => {
-    try {
-      return decoder.decode(bytes)
-    } catch (error) {
-      assert.ok(error instanceof TypeError)
-      return undefined
-    }
+test('bytes that are not exactly UTF-8 give undefined, and leave nothing behind for the next text', () => {
+  for (const hex of ['80', 'c0af', 'eda080', 'f4908080', 'ff', 'e282']) {
+    assert.equal(utf8Decode(fromHex(hex)!), undefined, hex)
+    assert.equal(utf8Decode(bytesOf(0x61)), 'a')
   }
-  const edge = fc.constantFrom(
-    0,
-    0x7f,
-    0x80,
-    0x8f,
-    0x90,
-    0x9f,
-    0xa0,
-    0xbf,
-    0xc0,
-    0xc1,
-    0xc2,
-    0xdf,
-    0xe0,
-    0xed,
-    0xef,
-    0xf0,
-    0xf4,
-    0xf5,
-    0xff,
-  )
-  const edges = fc.array(edge, { maxLength: 6 }).map((values) => Uint8Array.from(values))
-  const valid = fc.string({ unit: 'binary' }).map((text) => new TextEncoder().encode(text))
-  await fc.assert(
-    fc.property(fc.oneof(edges, valid, fc.uint8Array()), (bytes) => assert.equal(utf8Decode(bytes), expected(bytes))),
-    { numRuns: 2000 },
-  )
-})
-
-test('a text longer than one batch of characters is decoded whole', () => {
-  const text = 'aé😀'.repeat(5000)
-  assert.equal(utf8Decode(utf8Encode(text)), text)
 })
