@@ -18,7 +18,7 @@ const START_TIMERS = 2
 /** Libraries and parts that are loaded at their first use. */
 const LOADED_LATER = new RegExp(
   [
-    'node_modules/(prom-client|yaml|ws|basic-ftp|diff|re2js|@aws-sdk|zod/v4/locales/de.js)',
+    'node_modules/(prom-client|yaml|ws|basic-ftp|diff|re2js|socks|@aws-sdk|zod/v4/locales/de.js)',
     'live/(topics|streams|chains)/',
     'http/(routes/routes|schemas/|openapi)',
     'board/(?!board-service)',

@@ -17,7 +17,6 @@ import { allowedAddresses, allowForMembers, refuseBeforeProxy, refuseLiteral, ty
 import { ofProxy, toldFailure, TransientError } from './network-failure.ts'
 import { proxyFor, type Proxy, type ProxySettings } from './proxies/proxy.ts'
 import { secure, type SourceTls } from './source-tls.ts'
-import { openSocks } from './proxies/socks.ts'
 import { bareHost, portOf } from './location.ts'
 
 /** How connections are made. */
@@ -143,19 +142,21 @@ export class Connections {
   }
 
   async #dialThrough(proxy: Proxy, url: URL, allowAddress: AllowAddress, signal: AbortSignal): Promise<Socket> {
-    const { trust } = this.#options
+    const { trust, connectTimeoutMs: timeoutMs } = this.#options
     // Names are usually resolved by the proxy. A refused literal address is not requested from it either.
     refuseLiteral(url, allowAddress)
     const isNameTold = proxy.kind !== 'socks5'
     const host = isNameTold
       ? bareHost(url.hostname)
       : (await unlessAborted(allowedAddresses(bareHost(url.hostname), allowAddress), signal))[0]!.address
+    const socks = isSocks(proxy) ? await import('./proxies/socks.ts') : undefined
     let isReached = false
     try {
       const plain = await dialHost(proxy, signal)
       const socket = proxy.kind === 'https' ? await secure(plain, proxy.host, await trust(), signal) : plain
       isReached = true
-      if (isSocks(proxy)) await openSocks(socket, { host, port: portOf(url), user: proxy.user, password: proxy.password }, signal)
+      if (socks !== undefined)
+        await socks.openSocks(socket, { host, port: portOf(url), user: proxy.user, password: proxy.password, timeoutMs }, signal)
       else if (url.protocol !== 'http:') await openTunnel(socket, proxy, url, signal)
       return socket
     } catch (error) {

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { inspect } from 'node:util'
 import { isPolycastError } from '../../../base/errors.ts'
 import { createHttpSource } from '../http-source.ts'
 import { proxySettings } from './proxy.ts'
@@ -37,11 +39,12 @@ async function connected(t: TestContext, port: number): Promise<Socket> {
 }
 
 const OPEN = Buffer.from('05000001000000000000', 'hex')
+const TARGET = { host: 'h', port: 80, user: '', password: '', timeoutMs: 600_000 }
 const { signal } = new AbortController()
 
 test('the host name is sent to the proxy, after user and password (RFC 1928, RFC 1929)', async (t) => {
   const { port, asked } = await proxyThat(t, [Buffer.from('0502', 'hex'), Buffer.from('0100', 'hex'), OPEN])
-  await openSocks(await connected(t, port), { host: 'h.io', port: 443, user: 'ann', password: 'pw' }, signal)
+  await openSocks(await connected(t, port), { ...TARGET, host: 'h.io', port: 443, user: 'ann', password: 'pw' }, signal)
   assert.deepEqual(asked, ['05020002', '0103616e6e027077', `0501000304${Buffer.from('h.io').toString('hex')}01bb`])
 })
 
@@ -53,24 +56,57 @@ for (const [host, address] of [
 ] as const) {
   test(`the address ${host} is encoded as ${address}`, async (t) => {
     const { port, asked } = await proxyThat(t, [Buffer.from('0500', 'hex'), OPEN])
-    await openSocks(await connected(t, port), { host, port: 80, user: '', password: '' }, signal)
+    await openSocks(await connected(t, port), { ...TARGET, host }, signal)
     assert.deepEqual(asked, ['050100', `050100${address}0050`])
   })
 }
 
 for (const [answers, reason] of [
   [['05ff'], /asks for a user and password/],
-  [['4854'], /does not speak SOCKS 5/],
-  [['0500', '05020001000000000000'], /rules do not allow/],
+  [['4854'], /invalid socks version/],
+  [['0500', '05020001000000000000'], /NotAllowed/],
 ] as const) {
   test(`an answer ${answers.join(', ')} is an error: ${reason.source}`, async (t) => {
     const { port } = await proxyThat(
       t,
       answers.map((one) => Buffer.from(one, 'hex')),
     )
-    await assert.rejects(openSocks(await connected(t, port), { host: 'h', port: 80, user: '', password: '' }, signal), reason)
+    await assert.rejects(openSocks(await connected(t, port), TARGET, signal), reason)
   })
 }
+
+test('when the server speaks first, its bytes wait for a reader that comes late', async (t) => {
+  const { port } = await proxyThat(t, [Buffer.from('0500', 'hex'), Buffer.concat([OPEN, Buffer.from('220 ready\n')])])
+  const socket = await connected(t, port)
+  await openSocks(socket, TARGET, signal)
+  await nextTurn()
+  let text = ''
+  await new Promise<void>((resolve) => socket.on('data', (bytes: Buffer) => (text += bytes.toString()).endsWith('\n') && resolve()))
+  assert.equal(text, '220 ready\n')
+})
+
+test('a password that is refused or too long gives an error that does not hold it', async (t) => {
+  for (const [password, reason] of [
+    ['hunter2', /Authentication failed/],
+    ['hunter2'.repeat(40), /at most 255 bytes/],
+  ] as const) {
+    const { port } = await proxyThat(t, [Buffer.from('0502', 'hex'), Buffer.from('0101', 'hex')])
+    await assert.rejects(
+      openSocks(await connected(t, port), { ...TARGET, user: 'ann', password }, signal),
+      (error: Error) => reason.test(error.message) && !inspect(error, { depth: 5 }).includes('hunter2'),
+    )
+  }
+})
+
+test('a reset keeps its code, and an abort closes the socket', async (t) => {
+  const { port } = await proxyThat(t, [])
+  const [reset, aborted] = [await connected(t, port), await connected(t, port)]
+  const opening = openSocks(reset, TARGET, signal)
+  reset.destroy(Object.assign(new Error('reset'), { code: 'ECONNRESET' }))
+  await assert.rejects(opening, { code: 'ECONNRESET' })
+  await assert.rejects(openSocks(aborted, TARGET, AbortSignal.abort(new Error('too late'))), /too late/)
+  assert.ok(aborted.destroyed)
+})
 
 /** A SOCKS proxy that connects to a server of the test, whatever it is asked for. */
 async function socksTo(t: TestContext, target: UnrulyServer): Promise<number> {
@@ -118,6 +154,6 @@ test('when a SOCKS proxy refuses, the error names it', async (t) => {
   const proxies = proxySettings({ httpProxy: '', httpsProxy: '', noProxy: '' }, { all_proxy: `socks5h://127.0.0.1:${port}` })
   await assert.rejects(
     readAll(createHttpSource(new URL('http://h.invalid/'), { proxies, retries: 0 })),
-    (error) => isPolycastError(error, 'source-failed') && /the proxy socks5h:.* \(all_proxy\) .*connection refused/.test(error.message),
+    (error) => isPolycastError(error, 'source-failed') && /the proxy socks5h:.* \(all_proxy\) .*ConnectionRefused/.test(error.message),
   )
 })
