@@ -102,7 +102,7 @@ async function readProfile(named: string | undefined, variable: Variable): Promi
     name,
     settings,
     services: sections.get(`services ${settings.get('services')}`),
-    keysFile: keysIn(name)?.has('aws_access_key_id') === true ? keysPath : configPath,
+    keysFile: ['aws_access_key_id', 'aws_secret_access_key'].some((key) => keysIn(name)?.has(key)) ? keysPath : configPath,
     paths: [keysPath, configPath],
     sections,
   }
