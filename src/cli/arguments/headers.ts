@@ -30,7 +30,8 @@ async function readLines(path: string): Promise<string[]> {
       .split('\n')
       .filter((line) => line.trim() !== '' && !line.startsWith('#'))
   } catch (error) {
-    const { fromErrno } = await import('../../agent/base/errno.ts')
+    const { errnoOf, explainError, fromErrno } = await import('../../agent/base/errno.ts')
+    if (errnoOf(error) === undefined) throw await failure('usage', { reason: `${path} cannot be read, because ${explainError(error)}.` })
     throw fromErrno(error, { doing: 'read-path', path })
   }
 }

@@ -40,8 +40,9 @@ async function tokenOf(environment: Environment): Promise<string> {
     .replace(/^~(?=\/|$)/, () => home)
     .replaceAll(/\$(\w+)|\$\{(\w+)\}/g, (text, bare?: string, braced?: string) => environment[bare ?? braced ?? ''] ?? text)
   const text = await readSavedText(path).catch(async (error: unknown) => {
-    const { errnoOf, fromErrno } = await import('../../agent/base/errno.ts')
+    const { errnoOf, explainError, fromErrno } = await import('../../agent/base/errno.ts')
     if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return ''
+    if (errnoOf(error) === undefined) throw await failure('usage', { reason: `${path} cannot be read, because ${explainError(error)}.` })
     throw fromErrno(error, { doing: 'read-path', path })
   })
   return cleaned(text, path)

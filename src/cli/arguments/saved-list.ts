@@ -34,10 +34,10 @@ export function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
 
 /** Errors: usage. */
 export async function listText(bytes: Uint8Array, path: string): Promise<string> {
-  const { textOf } = await import('../../agent/base/files/text-file.ts')
+  const { lenientTextOf, refuseNul } = await import('../../agent/base/files/text-file.ts')
   try {
     // Names are ASCII, so invalid UTF-8 is tolerated: the list's comments may be in any encoding that extends ASCII.
-    return textOf(bytes.includes(0) ? bytes : Buffer.from(new TextDecoder().decode(bytes)))
+    return refuseNul(lenientTextOf(bytes))
   } catch (error) {
     throw await failure('usage', { reason: `The list ${path} cannot be read, because ${(error as Error).message}.` })
   }

@@ -10,8 +10,10 @@ test('a token file gives the same token however it was saved', async (t) => {
   t.after(() => rm(directory, { recursive: true }))
   const [path, marked] = [join(directory, 'token'), '\uFEFFpca1.abc\r\n\r\n']
   const wide = (text: string): Buffer => Buffer.from(text, 'utf16le')
-  for (const bytes of [Buffer.from(marked), wide(marked), wide(marked).swap16(), wide('pca1.abc')]) {
+  for (const bytes of [Buffer.from(marked), wide(marked), wide(marked).swap16()]) {
     await writeFile(path, bytes)
     assert.equal(await readTokenFile(path), 'pca1.abc')
   }
+  await writeFile(path, wide('pca1.abc'))
+  await assert.rejects(readTokenFile(path), /UTF-16 without a byte-order mark/)
 })

@@ -5,19 +5,18 @@ import { failure } from '../client/failure.ts'
 
 /** Bytes that are read ahead while the caller is busy. */
 const AHEAD_BYTES = 128 * 1024
-const EMPTY_LINE = Buffer.from('\n')
-const UTF_16: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' }
+const LINE_FEED = 0x0a
+const EMPTY_LINE = Buffer.of(LINE_FEED)
 
 /** Yields pieces that end at a line's end or the input's. Text with a UTF-16 byte-order mark becomes UTF-8. Errors: message-too-long. */
 export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
+  const { asUtf8 } = await import('../../agent/base/files/text-file.ts')
   const ahead = input.pipe(new PassThrough({ highWaterMark: AHEAD_BYTES }))
   input.on('error', (error) => ahead.destroy(error))
-  let asUtf8: ((piece: Buffer) => Buffer) | undefined
-  let begun: Buffer[] = []
+  let begun: Uint8Array[] = []
   let begunBytes = 0
-  for await (const raw of ahead as AsyncIterable<Buffer>) {
-    const piece = (asUtf8 ??= converterOf(raw))(raw)
-    const end = piece.lastIndexOf('\n') + 1
+  for await (const piece of asUtf8(ahead)) {
+    const end = piece.lastIndexOf(LINE_FEED) + 1
     if (end > 0) {
       yield Buffer.concat([...begun, piece.subarray(0, end)])
       // Later pieces begin with an empty line, which is no message. Otherwise the agent could take their first bytes for a byte-order mark.
@@ -30,11 +29,4 @@ export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
     if (begunBytes > MAX_PAYLOAD_BYTES + 1) throw await failure('message-too-long', { limit: MAX_PAYLOAD_BYTES })
   }
   if (begunBytes > 0) yield Buffer.concat(begun)
-}
-
-function converterOf(first: Buffer): (piece: Buffer) => Buffer {
-  const encoding = UTF_16[first.toString('hex', 0, 2)]
-  if (encoding === undefined) return (piece) => piece
-  const decoder = new TextDecoder(encoding)
-  return (piece) => Buffer.from(decoder.decode(piece, { stream: true }))
 }

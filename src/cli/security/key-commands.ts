@@ -6,10 +6,11 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
+import { readFile } from 'node:fs/promises'
 import type { KeyOrder } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { Context } from '../client/context.ts'
 import { failure } from '../client/failure.ts'
-import { readSavedText, savedTextOf } from '../client/saved-text.ts'
+import { savedTextOf } from '../client/saved-text.ts'
 import { formatTable, printable } from '../terminal/formatting.ts'
 import { readInput } from '../arguments/payload-input.ts'
 import type { KeyReport } from '../../agent/cluster/gossip/gossip-schemas.ts'
@@ -69,14 +70,17 @@ async function namedKey(context: Context, operation: KeyOrder['operation'], text
 /** Reads a single key, as text or as a JSON array, from a file or standard input. Error messages never quote the input. */
 async function readKey(file: string | undefined): Promise<string> {
   const isInput = file === undefined || file === '-'
-  const text = isInput
-    ? await savedTextOf(await readInput())
-    : await readSavedText(file).catch(async () => {
+  const bytes = isInput
+    ? await readInput()
+    : await readFile(file).catch(async () => {
         // The argument may be a key that was given by mistake, so it is not echoed.
         throw await failure('usage', {
           reason: 'The file with the key cannot be read. Give the path of a file, or the key on standard input: never the key itself.',
         })
       })
+  const text = await savedTextOf(bytes).catch(async (error: unknown) => {
+    throw await failure('usage', { reason: `The key cannot be read, because ${(error as Error).message}.` })
+  })
   const keys = keysOf(text)
   const [key] = keys
   if (key === undefined || keys.length > 1) {

@@ -1,5 +1,6 @@
 /** Reads the messages of a request to publish, in whichever form they come, as records. */
 import type { IncomingMessage } from 'node:http'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { z } from 'zod'
 import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../../core/live/message-records.ts'
 import { fail } from '../../base/errors.ts'
@@ -30,7 +31,7 @@ export async function readRecords(
   if (type === RECORDS_TYPE) return body
   const writer = new RecordWriter()
   if (isOne) writer.add(body, keyBytes(key))
-  else if (lines) addLines(writer, hasByteOrderMark(body) ? Buffer.from(text(body)) : body, keyBytes(key))
+  else if (lines) addLines(writer, getBOMEncoding(body) === null ? body : Buffer.from(text(body)), keyBytes(key))
   else addJsonLines(writer, text(body), key)
   return writer.finish()
 }
@@ -71,10 +72,6 @@ function keyBytes(key: string): Uint8Array {
   const bytes = Buffer.from(key)
   if (bytes.length > MAX_KEY_BYTES) throw fail('bad-request', { reason: `a key has ${bytes.length} bytes, and may have ${MAX_KEY_BYTES}` })
   return bytes
-}
-
-function hasByteOrderMark(body: Buffer): boolean {
-  return /^(?:efbbbf|fffe|feff)/.test(body.toString('hex', 0, 3))
 }
 
 function text(body: Buffer): string {

@@ -1,36 +1,51 @@
-/** Decodes text files as editors and Windows save them: with a byte-order mark, in UTF-16, with any kind of line ends. */
+/**
+ * Decodes text as editors and Windows save it, by `decode` of the WHATWG Encoding Standard (§6): a byte-order mark chooses UTF-8 or UTF-16,
+ * and all other text is UTF-8. No encoding is guessed.
+ */
 import { isUtf8 } from 'node:buffer'
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 
-/** Returns the text with `\n` as its line end. If the bytes cannot be decoded, the error names the line. */
+type Decoder = InstanceType<typeof TextDecoder>
+
+/** Returns the text with `\n` as its line end. If the bytes are no text, the error names the line. */
 export function textOf(bytes: Uint8Array): string {
-  return decode(bytes).replace(/\r\n?/g, '\n')
+  const text = refuseNul(lenientTextOf(bytes))
+  // A replacement character in valid UTF-8 was written as such.
+  return isUtf8(bytes) ? text : refuse(text, '\uFFFD', 'is not UTF-8')
 }
 
-/** Like `textOf`, for a file of which only the ASCII parts matter, such as a token or PEM. Other bytes become replacement characters. */
+/** Like `textOf`, for a file of which only the ASCII parts matter, such as PEM. Bad bytes become replacement characters. Never throws. */
 export function lenientTextOf(bytes: Uint8Array): string {
-  try {
-    return textOf(bytes)
-  } catch {
-    return new TextDecoder().decode(bytes) // The caller judges the text.
+  return decoderFor(bytes).decode(bytes).replace(/\r\n?/g, '\n')
+}
+
+/** Returns the text unless it has a NUL. For example, `>>` of PowerShell 5 appends UTF-16 to a file in UTF-8. */
+export function refuseNul(text: string): string {
+  return refuse(text, '\0', 'has a NUL byte, as in UTF-16 without a byte-order mark, in UTF-32, or in a mix of two encodings')
+}
+
+/** Converts a stream to UTF-8 if its byte-order mark says UTF-16. Any other stream passes unchanged. */
+export async function* asUtf8(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let first: Uint8Array = new Uint8Array(0)
+  let decoder: Decoder | undefined
+  for await (let piece of pieces) {
+    if (decoder === undefined) {
+      piece = first = Buffer.concat([first, piece])
+      if (first.length < 2) continue
+      decoder = decoderFor(first)
+    }
+    yield decoder.encoding === 'utf-8' ? piece : Buffer.from(decoder.decode(piece, { stream: true }))
   }
+  yield decoder === undefined ? first : Buffer.from(decoder.decode())
 }
 
-function decode(bytes: Uint8Array): string {
-  const [first, second, third, fourth] = bytes
-  if ((first === 0 && second === 0) || (third === 0 && fourth === 0))
-    throw new Error('line 1 is not UTF-8, but UTF-32 or no text: save the file as UTF-8')
-  // Without a byte-order mark, UTF-16 is recognised by the zero byte in its first character.
-  if ((first === 0xff && second === 0xfe) || second === 0) return decodeWide(bytes, 'utf-16le')
-  if ((first === 0xfe && second === 0xff) || first === 0) return decodeWide(bytes, 'utf-16be')
-  if (isUtf8(bytes)) return new TextDecoder().decode(bytes)
-  // Splitting is safe: no multi-byte character contains 0x0a.
-  const lines = Buffer.from(bytes).toString('latin1').split('\n')
-  const line = lines.findIndex((one) => !isUtf8(Buffer.from(one, 'latin1'))) + 1
-  throw new Error(`line ${line} is not UTF-8: save the file as UTF-8`)
+/** The library's `legacyHookDecode` does the same for whole files. It would bring decoders of its own, whose loading slows each start. */
+function decoderFor(first: Uint8Array): Decoder {
+  return new TextDecoder(getBOMEncoding(first) ?? 'utf-8')
 }
 
-function decodeWide(bytes: Uint8Array, encoding: string): string {
-  const text = new TextDecoder(encoding).decode(bytes)
-  if (bytes.length % 2 === 0) return text
-  throw new Error(`line ${text.split('\n').length} ends in the middle of a character of UTF-16: save the file as UTF-8`)
+function refuse(text: string, character: string, fault: string): string {
+  const at = text.indexOf(character)
+  if (at < 0) return text
+  throw new Error(`line ${text.slice(0, at).split('\n').length} ${fault}: save the file as UTF-8`)
 }

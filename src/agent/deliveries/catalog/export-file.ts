@@ -13,6 +13,7 @@ import { formatBytes } from '../../../core/lib/quantities.ts'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { bytes, nodeName, time } from '../../cluster/calls/call-fields.ts'
 import { fail } from '../../base/errors.ts'
+import { asUtf8 } from '../../base/files/text-file.ts'
 import { MAX_NAME_CHARACTERS, MAX_RECORD_BYTES } from '../../cluster/records/record-messages.ts'
 import { bytesInCall } from '../../cluster/records/record-pages.ts'
 import { isNewer } from '../../cluster/records/record.ts'
@@ -40,7 +41,6 @@ const MAX_FILE_CHARACTERS = 512 * 1024 * 1024
 const MAX_FILE_RECORDS = 2_000_000
 /** Escapes make a record up to three times as long. */
 const MAX_LINE_CHARACTERS = 4 * MAX_RECORD_BYTES
-const UTF_16: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' }
 const FOREIGN = 'it does not begin as a file of polycast catalog export does'
 
 const head = z.object({ format: z.literal(FORMAT), version: bytes })
@@ -76,26 +76,14 @@ export function excessOf(characters: number, records: number): string | undefine
 /** Reads a file to its end. Errors: catalog-file-invalid, and those of `pieces`. */
 export async function readExport(pieces: AsyncIterable<Uint8Array>): Promise<FileSubjects> {
   const reader = new Reader()
-  for await (const text of textsOf(pieces)) reader.push(text)
+  const decoder = new TextDecoder()
+  for await (const piece of asUtf8(pieces)) reader.push(decoder.decode(piece, { stream: true }))
+  reader.push(decoder.decode())
   return reader.finish()
 }
 
 function lineOf(value: object): string {
   return `${JSON.stringify(value).replace(/[^\x20-\x7e]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)}\n`
-}
-
-/** The first two bytes tell the encoding. */
-async function* textsOf(pieces: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  let decoder: InstanceType<typeof TextDecoder> | undefined
-  let first = Buffer.alloc(0)
-  for await (const piece of pieces) {
-    if (decoder !== undefined) yield decoder.decode(piece, { stream: true })
-    else if ((first = Buffer.concat([first, piece])).length >= 2) {
-      decoder = new TextDecoder(UTF_16[first.toString('hex', 0, 2)] ?? 'utf-8')
-      yield decoder.decode(first, { stream: true })
-    }
-  }
-  yield decoder?.decode() ?? first.toString()
 }
 
 class Reader {

@@ -7,7 +7,7 @@ import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments, v
 import type { Document, Node, YAMLMap } from 'yaml'
 import { fail } from '../../base/errors.ts'
 import type { RawValue } from './option-kinds.ts'
-import { findNul, findSlip, slipInValue, withoutInvisibles } from './typing-slips.ts'
+import { findSlip, slipInValue, withoutInvisibles } from './typing-slips.ts'
 import type { Slip } from './typing-slips.ts'
 
 /** One key of the file and the line that it is on, counted from 1. */
@@ -26,7 +26,6 @@ export function readConfigText(path: string, text: string): FileEntry[] {
   const report = (slip: Slip | undefined): void => {
     if (slip !== undefined) throw unreadable(path, `line ${slip.line}: ${slip.reason}`)
   }
-  report(findNul(plain))
   const documents = [...parseAllDocuments(plain, { schema: 'failsafe', customTags: ['null'], ...options })]
   const refuse = (at: Node | number | null | undefined, reason: string): Error =>
     unreadable(path, `line ${lines.linePos((typeof at === 'number' ? at : at?.range?.[0]) ?? 0).line}: ${reason}`)

@@ -47,7 +47,6 @@ test('a file gives the same configuration however it was saved or typed', async 
   const variants = {
     'Notepad, UTF-8': `\uFEFF${windows}`,
     'PowerShell 5': Buffer.from(`\uFEFF${windows}`, 'utf16le'),
-    'UTF-16 without a mark': Buffer.from(windows, 'utf16le'),
     'two files joined': `\uFEFF${CLEAN.replace('tags', '\uFEFFtags')}`,
     'Ctrl-Z at the end': `${windows}\u001A`,
     'indented by tabs': CLEAN.replaceAll('  ', '\t'),
@@ -77,7 +76,8 @@ test('a typing error that cannot be fixed is reported with its line and its caus
     ['tags:\n  a: b\n\tc: d', /line 3: it is indented by a tab/],
     ['dest-roots:\n  - /a\n    - /b', /line 2: the next item of this list is indented more/],
     ['name: a\ndata: “/srv/data”', /line 2: .*typographic quotes/],
-    [Buffer.concat([Buffer.from('name: a\n'), Buffer.from('seed: true\r\n', 'utf16le')]), /line 2: .*mix of two encodings/],
+    [Buffer.concat([Buffer.from('name: a\n'), Buffer.from('seed: true\r\n', 'utf16le')]), /line 2 .*mix of two encodings/],
+    [Buffer.from(CLEAN, 'utf16le'), /line 1 .*UTF-16 without a byte-order mark/],
   ] as const)
     await assert.rejects(load(await writeConfig(t, content)), { code: 'config-unreadable', message })
 })

@@ -21,12 +21,6 @@ export function withoutInvisibles(text: string): string {
   return /^\t* [ \t]*[^\s#]/m.test(whole) ? whole : whole.replaceAll(/^\t+/gm, (tabs) => '  '.repeat(tabs.length))
 }
 
-/** The first NUL. Files have them when UTF-16 was appended to UTF-8, as `>>` of PowerShell 5 does. */
-export function findNul(text: string): Slip | undefined {
-  const line = text.split('\n').findIndex((one) => one.includes('\0')) + 1
-  return line === 0 ? undefined : { line, reason: 'it has a NUL byte, which suggests a mix of two encodings: save the whole file as UTF-8' }
-}
-
 const SLIPS: readonly (readonly [RegExp, string])[] = [
   [/^ *\t\s*[^\s#]/, 'it is indented by a tab, and other lines by spaces: use spaces in all'],
   [/^```/, 'it is a fence of Markdown, copied with the text: remove the lines with ```'],
