@@ -24,7 +24,8 @@ test('outbound members are full members', async (all) => {
   const cluster = await Cluster.open(all)
   const secured = new SecuredCluster(cluster)
   const fromMembers = ['--orders-from', 'members', '--events-from', 'members']
-  const flags = [...fromMembers, '--event-handler', 'query:who=echo $SERF_SELF_NAME', '--event-handler', 'user:hello=true']
+  const handlers = ['query:who=echo $SERF_SELF_NAME', 'query:signer=echo "signed by $POLYCAST_SENDER"', 'user:hello=true']
+  const flags = [...fromMembers, ...handlers.flatMap((handler) => ['--event-handler', handler])]
   const s1 = await cluster.start('s1', { flags, dataDirectory: await secured.directory('s1', 'seed') })
   const outbound = async (name: string, site: string, seed: Agent): Promise<Agent> => {
     const start = await secured.outbound(name, site, [seed.swarm])
@@ -103,6 +104,7 @@ test('outbound members are full members', async (all) => {
       }
       assert.deepEqual([report['missing'], report['members']], [[], names.map((name) => ({ name, outcome: 'done' }))])
       assert.equal(report['reached'], report['of'])
+      await until('all confirm that they take its plain event', async () => (await asker.cli('event', 'hello')).code === 0)
     })
 
   await all.test('tags, state and topics go both ways', async () => {
@@ -158,13 +160,14 @@ test('outbound members are full members', async (all) => {
     await until('b1 knows both seeds', async () =>
       (await readFile(path.join(b1.dataDirectory, 'trust/seeds'), 'utf8')).includes(s1.address),
     )
-    // The query is lost in the frozen seed, and is sent again through the other one.
+    // The query is lost in the frozen seed, and is sent again through the other one. These members also take unsigned queries, so
+    // only the handler's sender shows that its signature holds.
     s2.signal('SIGSTOP')
-    const query = { name: 'who', to: 'name=plain', timeoutMs: 120_000 }
-    const asked = b1.api<{ members: unknown }>('POST', '/v1/queries?reply=end', query)
+    const query = { name: 'signer', to: 'name=plain', timeoutMs: 120_000 }
+    const asked = b1.api('POST', '/v1/queries?reply=end', query)
     await b1.cli('members')
     await s2.end('SIGKILL')
-    assert.deepEqual((await asked).members, [{ name: 'plain', outcome: 'answered' }])
+    assert.match(JSON.stringify(await asked), /signed by b1/)
     const delivery = await plain.send(await cluster.file('after', Buffer.from('x')), { selector: 'name=b1', dest: 'after' })
     assert.equal(receiptOf(delivery, 'b1').status, 'done', JSON.stringify(delivery))
     assert.equal((await listed(plain, 'b1'))?.outbound?.seed, 's1')
