@@ -4,7 +4,7 @@ import path from 'node:path'
 import { addResults, verdict, type Context, type PartResult } from './part.ts'
 import { runInTurn } from './turns.ts'
 
-/** Checks that the generated pages of docs/reference, and the tables of docs/imports.md, are up to date. */
+/** Checks that the generated pages of docs/reference, and the tables of src/README.md, are up to date. */
 export async function checkDocs(context: Context): Promise<PartResult> {
   const runs = ['docs', 'architecture-table'].map((name) => runProgram(context, [`dist/tools/${name}.js`, '--check']))
   return addResults(await Promise.all(runs))

@@ -1,6 +1,6 @@
 /**
  * The rooms of the source tree, from the ground up, and the rooms that each may import. A room may only name rooms that stand before it, so
- * there is no circle. rooms.ts holds every import against this table, and `npm run docs` writes it into docs/imports.md.
+ * there is no circle. rooms.ts holds every import against this table, and `npm run docs` writes it into src/README.md.
  */
 
 export interface Room {
