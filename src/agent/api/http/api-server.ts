@@ -24,7 +24,6 @@ import { checkOpenTo } from './limited-view.ts'
 import { OpenRequests } from './open-requests.ts'
 import { admitOrigin, type PlayRules } from './play-listener.ts'
 import { takePlayerToken } from './player-token.ts'
-import { isLimited } from '../../security/access/token-limits.ts'
 import { callerOf, hasOwnRights, isOwnRequest } from '../../base/serving/peer-user.ts'
 import { readJson } from '../../base/serving/request-body.ts'
 import { RefusedSources } from './refused-sources.ts'
@@ -207,12 +206,13 @@ async function answer(
 
 /**
  * A program of another user counts as remote if its token has the role deliver, or if the agent runs as root. The agent would otherwise
- * read files for it that it cannot. Its command then uploads its own files.
+ * read files for it that it cannot. Its command then uploads its own files. Where the kernel names no users, every program with such a
+ * token counts as another user's.
  */
 async function judgedByUser(caller: ApiCaller, { socket }: IncomingMessage): Promise<ApiCaller> {
   if (caller.isRemote === true) return caller
-  const isJudged = (caller.role === 'deliver' || process.geteuid?.() === 0) && isFromHere(socket) && callerOf(socket) !== 'unknown'
-  return isJudged || isLimited(caller.signer?.identity ?? {}) ? { ...caller, isRemote: !(await hasOwnRights(socket)) } : caller
+  const isJudged = caller.role === 'deliver' || (process.geteuid?.() === 0 && isFromHere(socket) && callerOf(socket) !== 'unknown')
+  return isJudged ? { ...caller, isRemote: !(await hasOwnRights(socket)) } : caller
 }
 
 /** Ends a request whose body has not come in time. The returned function lifts the limit. */

@@ -97,6 +97,13 @@ test('a limited token sees no order of others, and no figure that tells what a m
   assert.equal(receivedBy(await admin('GET', '/v1/deliveries/guess')), 0)
 })
 
+test("where the kernel names no users, a deliver token does not send the agent's files", async (t) => {
+  const { api, as } = await secured(t)
+  const source = await api.bed.file('of-the-agent', randomBytes(99))
+  t.mock.property(process, 'platform', 'darwin')
+  assert.equal(codeOf(await send(as({ name: 'ci', role: 'deliver' }), source)), 'request-refused')
+})
+
 test('a token with the role live reaches only its topics and streams', async (t) => {
   const { as } = await secured(t)
   const admin = as({ name: 'boss', role: 'admin' })
