@@ -148,7 +148,7 @@ export const ADDRESS_OPTIONS = {
     emptyIsNone: true,
     placeholder: 'HOST:PORT',
     summary: 'address at which other machines may read metrics and checks',
-    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. It reveals how much this node sends, receives and holds, and the destinations of standing releases. Without it there is no such port.',
+    doc: 'Where /metrics, /healthz and /readyz are answered, and nothing else: for a Prometheus or a load balancer on another machine, as the HTTP API itself stays on loopback. 0.0.0.0:7951 is port 7951 of every address of this machine. It reveals how much this node sends, receives and holds, and how many members it sees, but no names or tags. Without it there is no such port.',
   },
 } as const
 
