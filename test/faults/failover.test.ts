@@ -4,7 +4,7 @@ import { rm, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
-import { sampled, strideOf, variation } from '#src/core/lib/testing/sampling.js'
+import { strideOf, variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, eventsOf, hashOf, KIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 const SEEDS = ['s1', 's2', 's3']
@@ -96,7 +96,7 @@ if (require('node:worker_threads').isMainThread) {
 }
 `
 
-test(sampled('kill -9 in the middle of each write of a release, at its origin and at a receiver that keeps its records'), async (t) => {
+test(variation('kill -9 in the middle of each write of a release, at its origin and at a receiver that keeps its records'), async (t) => {
   const cluster = await Cluster.open(t)
   const killer = await cluster.file('killer.cjs', Buffer.from(KILLER))
   const agents = await cluster.startAll(['s1', 's2'], () => ({

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync }
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryInfo, GetInfo } from '#src/agent/deliveries/orders/delivery-info.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, KIB, receiptOf, sampleBytes, until } from '../testing/cluster.ts'
 import { NO_MOUNTS, OwnMounts } from './testing/own-mounts.ts'
 
@@ -54,66 +55,68 @@ test('a member with bad file systems among its roots', async (t) => {
     assert.deepEqual(readdirSync(mounts.seen(`${frozen}/data`)), ['new'])
   })
 
-  // The member keeps no copy of this content but the delivered file.
-  assertDone(await deliver(model, `${server}/`))
-  // A mount inside a destination is met only by the output itself, which then hangs in the middle of its work.
-  const inner = path.join(good, 'nested/assets')
-  const nested = path.dirname(path.dirname(await cluster.file('nested/assets/logo', Buffer.from('a logo'))))
-  mkdirSync(inner, { recursive: true })
-  mounts.run(['mount', '--bind', frozen, inner])
-  mounts.freeze(frozen)
-  mounts.silence(server)
-  const writing = await order(nested, '')
-  const waiting: DeliveryInfo[] = []
-  for (let n = 0; n < WAITING; n++) waiting.push(await order(report, `${n % 2 === 0 ? frozen : server}/report-${n}`))
-  waiting.push(await order(site, `${frozen}/app`, { release: true }), await order(site, `${server}/`, { dryRun: true }))
-  waiting.push(await order(site, 'link/'))
-  const cancelled = await order(report, `${frozen}/cancelled`)
-  const get = await member.api<GetInfo>('POST', '/v1/gets?reply=start', { source: cancelled.contentId, output: `${good}/link/got` })
-  const getInfo = (): Promise<GetInfo> => member.api('GET', `/v1/gets/${get.id}`)
-  const refetched = await order(model, '')
+  await t.test(variation('hung ones'), async (t) => {
+    // The member keeps no copy of this content but the delivered file.
+    assertDone(await deliver(model, `${server}/`))
+    // A mount inside a destination is met only by the output itself, which then hangs in the middle of its work.
+    const inner = path.join(good, 'nested/assets')
+    const nested = path.dirname(path.dirname(await cluster.file('nested/assets/logo', Buffer.from('a logo'))))
+    mkdirSync(inner, { recursive: true })
+    mounts.run(['mount', '--bind', frozen, inner])
+    mounts.freeze(frozen)
+    mounts.silence(server)
+    const writing = await order(nested, '')
+    const waiting: DeliveryInfo[] = []
+    for (let n = 0; n < WAITING; n++) waiting.push(await order(report, `${n % 2 === 0 ? frozen : server}/report-${n}`))
+    waiting.push(await order(site, `${frozen}/app`, { release: true }), await order(site, `${server}/`, { dryRun: true }))
+    waiting.push(await order(site, 'link/'))
+    const cancelled = await order(report, `${frozen}/cancelled`)
+    const get = await member.api<GetInfo>('POST', '/v1/gets?reply=start', { source: cancelled.contentId, output: `${good}/link/got` })
+    const getInfo = (): Promise<GetInfo> => member.api('GET', `/v1/gets/${get.id}`)
+    const refetched = await order(model, '')
 
-  await t.test('while a hundred deliveries wait for hung ones, the same contents reach the healthy one', async () => {
-    for (const done of await Promise.all([deliver(report, ''), deliver(site, ''), deliver(site, 'app', { release: true })]))
-      assertDone(done)
-    assert.equal((await member.cli('status')).code, 0)
-  })
-
-  await t.test('notices name the hung one, and a timeout and a cancel end the wait', async () => {
-    for (const [{ id }, point] of [[waiting[0]!, frozen] as const, ...waiting.slice(-2).map((one) => [one, server] as const)])
-      await until(`${id} names ${point}`, async () => (await sender.delivery(id)).notice?.includes(named(point)) === true)
-    await until('the get names its file system', async () => (await getInfo()).notice?.includes(named(server)) === true)
-    await until('a receipt names the file system', async () => {
-      const { error } = receiptOf(await deliver(report, `${frozen}/late`, { timeoutMs: 1000 }), 'n1')
-      assert.equal(error?.code, 'delivery-timeout')
-      return error.message.includes(named(frozen))
+    await t.test('while a hundred deliveries wait for hung ones, the same contents reach the healthy one', async () => {
+      for (const done of await Promise.all([deliver(report, ''), deliver(site, ''), deliver(site, 'app', { release: true })]))
+        assertDone(done)
+      assert.equal((await member.cli('status')).code, 0)
     })
-    await sender.api('DELETE', `/v1/deliveries/${cancelled.id}`)
-    assert.equal((await sender.ended(cancelled.id)).state, 'cancelled')
-    await member.api('DELETE', `/v1/gets/${get.id}`)
-    await until('the get is cancelled', async () => (await getInfo()).state === 'cancelled')
-  })
 
-  await t.test('an output that hangs while it writes names the mount, and lets the same content go elsewhere', async () => {
-    await until('it names the mount', async () => (await sender.delivery(writing.id)).notice?.includes(named(inner)) === true)
-    assertDone(await deliver(nested, 'elsewhere'))
-  })
+    await t.test('notices name the hung one, and a timeout and a cancel end the wait', async () => {
+      for (const [{ id }, point] of [[waiting[0]!, frozen] as const, ...waiting.slice(-2).map((one) => [one, server] as const)])
+        await until(`${id} names ${point}`, async () => (await sender.delivery(id)).notice?.includes(named(point)) === true)
+      await until('the get names its file system', async () => (await getInfo()).notice?.includes(named(server)) === true)
+      await until('a receipt names the file system', async () => {
+        const { error } = receiptOf(await deliver(report, `${frozen}/late`, { timeoutMs: 1000 }), 'n1')
+        assert.equal(error?.code, 'delivery-timeout')
+        return error.message.includes(named(frozen))
+      })
+      await sender.api('DELETE', `/v1/deliveries/${cancelled.id}`)
+      assert.equal((await sender.ended(cancelled.id)).state, 'cancelled')
+      await member.api('DELETE', `/v1/gets/${get.id}`)
+      await until('the get is cancelled', async () => (await getInfo()).state === 'cancelled')
+    })
 
-  await t.test('a content whose bytes lie on a hung one is fetched again', async () => {
-    assertDone(await sender.ended(refetched.id))
-    assert.deepEqual(readFileSync(path.join(good, 'model')), readFileSync(model))
-  })
+    await t.test('an output that hangs while it writes names the mount, and lets the same content go elsewhere', async () => {
+      await until('it names the mount', async () => (await sender.delivery(writing.id)).notice?.includes(named(inner)) === true)
+      assertDone(await deliver(nested, 'elsewhere'))
+    })
 
-  await t.test('the waiting deliveries go on when their file system returns', async () => {
-    mounts.mend(frozen)
-    for (const { id } of [writing, ...waiting.filter(({ dest }) => dest.startsWith(frozen))]) assertDone(await sender.ended(id))
-    assert.equal(readFileSync(mounts.seen(`${frozen}/report-0`), 'utf8'), 'a report')
-    for (const name of ['late', 'cancelled']) assert.ok(!existsSync(mounts.seen(`${frozen}/${name}`)), name)
-  })
+    await t.test('a content whose bytes lie on a hung one is fetched again', async () => {
+      assertDone(await sender.ended(refetched.id))
+      assert.deepEqual(readFileSync(path.join(good, 'model')), readFileSync(model))
+    })
 
-  await t.test('the agent stops while a file system hangs', async () => {
-    member.signal('SIGTERM')
-    await member.exited()
-    assert.equal(member.exit, 0)
+    await t.test('the waiting deliveries go on when their file system returns', async () => {
+      mounts.mend(frozen)
+      for (const { id } of [writing, ...waiting.filter(({ dest }) => dest.startsWith(frozen))]) assertDone(await sender.ended(id))
+      assert.equal(readFileSync(mounts.seen(`${frozen}/report-0`), 'utf8'), 'a report')
+      for (const name of ['late', 'cancelled']) assert.ok(!existsSync(mounts.seen(`${frozen}/${name}`)), name)
+    })
+
+    await t.test('the agent stops while a file system hangs', async () => {
+      member.signal('SIGTERM')
+      await member.exited()
+      assert.equal(member.exit, 0)
+    })
   })
 })

@@ -96,7 +96,7 @@ test(sampled('a receiver that is killed again and again goes on from where it wa
   assert.deepEqual((await receiver!.cli('content', 'verify')).code, 0)
 })
 
-test(sampled('three receivers that are killed at random all end with the right bytes'), async (t) => {
+test(variation('three receivers that are killed at random all end with the right bytes'), async (t) => {
   const random = new Random('kill relays')
   const cluster = await Cluster.open(t)
   const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], () => ({ flags: ['--upload-rate', String(RATE)] }))

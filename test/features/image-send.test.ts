@@ -9,6 +9,7 @@ import { SampleArchive, sampleImage } from '#src/agent/images/archives/testing/s
 import type { ImageDetail, ImageList } from '#src/agent/images/distribution/image-schemas.js'
 import { ownPlatform } from '#src/agent/images/distribution/preheat/platforms.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { tarOf } from '#src/core/differences/testing/tar-fixture.js'
 import { appFiles } from '../testing/app-builds.ts'
 import { Cluster, MAIN, receiptOf, runCli, until, watchCli, type Agent, type CliResult } from '../testing/cluster.ts'
@@ -151,7 +152,7 @@ test('images are sent with no registry', async (t) => {
     assert.ok(from.difference > totalBytes / 2 && receivedBytes < totalBytes / 2, JSON.stringify({ from, receivedBytes }))
   })
 
-  await t.test('a name that engines could not use is pointed out', async () => {
+  await t.test(variation('a name that engines could not use is pointed out'), async () => {
     assert.match(
       (await s1.cli('image', 'send', file, '--as', 'localhost/app', '--to', 'role=web')).stderr,
       /Engines ask no mirror for localhost\/app.*--allow image-unreachable/s,
@@ -167,7 +168,7 @@ test('images are sent with no registry', async (t) => {
     assert.equal(await statusAt(web1, `app/manifests/${manifest.digest}`), 200)
   })
 
-  await t.test('when a hook fails, the next batch does not get the image', async () => {
+  await t.test(variation('when a hook fails, the next batch does not get the image'), async () => {
     const inBatches = ['--as', named('rolled:1'), '--to', 'web1,db1', '--batch', '1', '--then', 'broken']
     assertFails(await s1.cli('image', 'send', file, ...inBatches), 3, /hook-failed/)
     assert.deepEqual(
@@ -188,7 +189,7 @@ test('images are sent with no registry', async (t) => {
     assert.ok((await get(web1, '/v2/team/app/manifests/1')).equals(before))
   })
 
-  await t.test('a standing order serves a new member after its origin has restarted, and rm ends it', async () => {
+  await t.test(variation('a standing order serves a new member after its origin has restarted, and rm ends it'), async () => {
     succeeded(await s1.cli('image', 'send', file, '--as', named('late:1'), '--to', 'role=web', '--standing', '--id', 'late'))
     await s1.end('SIGKILL')
     await s1.start()

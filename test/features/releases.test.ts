@@ -33,16 +33,19 @@ test('three seeds and three members', async (t) => {
     },
   )
 
-  await t.test('several sources reach members from any directories, and a checked file shows the output of its hook', async () => {
-    const files = [await site.cluster.file('one/a.txt', Buffer.from('a')), await site.cluster.file('two/b.txt', Buffer.from('b'))]
-    assert.match((await s1.cli('send', ...files, '--to', 'w1', '--release')).stderr, /several sources needs --dest/)
-    const sent = await s1.cli('send', ...files, '--to', 'w1', '--dest', 'several/')
-    assert.match(sent.stdout, /^1 of 1 member has a.txt and 1 more/m, sent.stderr)
-    assert.equal(await readFile(w1.received('several/b.txt'), 'utf8'), 'b')
-    const checked = await s1.cli('send', files[1]!, '--to', 'w1', '--dest', 'several/a.txt', '--check', 'reject', '--hook-output')
-    assert.deepEqual([checked.code, await readFile(w1.received('several/a.txt'), 'utf8')], [3, 'a'])
-    assert.match(checked.stderr, /^w1 \| check: b$/m)
-  })
+  await t.test(
+    variation('several sources reach members from any directories, and a checked file shows the output of its hook'),
+    async () => {
+      const files = [await site.cluster.file('one/a.txt', Buffer.from('a')), await site.cluster.file('two/b.txt', Buffer.from('b'))]
+      assert.match((await s1.cli('send', ...files, '--to', 'w1', '--release')).stderr, /several sources needs --dest/)
+      const sent = await s1.cli('send', ...files, '--to', 'w1', '--dest', 'several/')
+      assert.match(sent.stdout, /^1 of 1 member has a.txt and 1 more/m, sent.stderr)
+      assert.equal(await readFile(w1.received('several/b.txt'), 'utf8'), 'b')
+      const checked = await s1.cli('send', files[1]!, '--to', 'w1', '--dest', 'several/a.txt', '--check', 'reject', '--hook-output')
+      assert.deepEqual([checked.code, await readFile(w1.received('several/a.txt'), 'utf8')], [3, 'a'])
+      assert.match(checked.stderr, /^w1 \| check: b$/m)
+    },
+  )
 
   await t.test('the driver is cut off from the two other seeds: they go on, and it takes their history when it is back', async () => {
     const { command, letGo } = await site.rolling(s1, 'v3')
@@ -94,7 +97,7 @@ test('three seeds and three members', async (t) => {
     assert.match((await (await site.release(s1, 'shop', ...seeding)).result).stderr, /has been undone/)
   })
 
-  await t.test('after a cancel, the summary says who runs what', async () => {
+  await t.test(variation('after a cancel, the summary says who runs what'), async () => {
     await site.cluster.file('halted/app/broken-on-w2', Buffer.alloc(0))
     assert.equal((await (await site.release(s1, 'halted', '--batch', '1')).result).code, 3)
     const { stdout } = await s2.cli('deliveries', 'cancel', 'halted')
@@ -114,7 +117,7 @@ test('three seeds and three members', async (t) => {
     await site.cluster.joined(...site.cluster.agents)
   })
 
-  await t.test('a machine that joins later gets a standing release, though the ordering node is gone', async () => {
+  await t.test(variation('a machine that joins later gets a standing release, though the ordering node is gone'), async () => {
     const standing = await (await site.release(s1, 'v4', '--standing')).result
     assert.match(standing.stdout, /3 of 3 members have app[^]*members that join later get it too/)
     await s1.end('SIGKILL')

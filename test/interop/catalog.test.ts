@@ -5,6 +5,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import type { NameChange, NameInfo, NameList } from '#src/agent/deliveries/catalog/catalog-api.js'
 import type { ErrorBody } from '#src/agent/base/errors.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, KIB, sampleBytes, type Agent } from '../testing/cluster.ts'
 import { Etcd, etcdMissing } from './testing/etcd.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
@@ -79,7 +80,7 @@ test('the catalog of a secured cluster', async (t) => {
     await Promise.all([s2.end('SIGKILL'), web.end('SIGKILL')])
   })
 
-  await t.test('a new cluster imports it into etcd, apart from other clusters there', { skip: etcdMissing }, async (t) => {
+  await t.test(variation('a new cluster imports it into etcd, apart from other clusters there'), { skip: etcdMissing }, async (t) => {
     const etcd = await Etcd.open(t)
     const start = (name: string): Promise<Agent> => cluster.start(name, { flags: ['--catalog', etcd.url, '--cluster', name] })
     const [fresh, other] = await Promise.all([start('fresh'), start('other')])

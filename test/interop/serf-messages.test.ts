@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { describe, test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { until } from '../testing/cluster.ts'
 import { MixedCluster, serfMissing, untilJoined, type Heard, type PolycastAgent, type SerfAgent } from '../testing/serf-agents.ts'
 
@@ -38,7 +39,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     }
   })
 
-  test('a query goes to those that its filters match; all acknowledge it, and answer', async (t) => {
+  test(variation('a query goes to those that its filters match; all acknowledge it, and answer'), async (t) => {
     const mixed = await MixedCluster.open(t)
     const handler = (name: string): string => `query:load=echo "${name} has $(cat)"`
     const serf = (name: string, role: string): Promise<SerfAgent> =>
@@ -59,7 +60,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     assert.match(await p1.output('rtt', 's2'), /ms/)
   })
 
-  test('an event for some members is not told to agents of Serf, which know of none, and names them', async (t) => {
+  test(variation('an event for some members is not told to agents of Serf, which know of none, and names them'), async (t) => {
     const mixed = await MixedCluster.open(t)
     const flags = (name: string): string[] => [
       'role=web',
@@ -80,7 +81,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
     assert.deepEqual((await seen()).toSorted(), ['p1 user deploy', 'p1 user last', 's1 user last'])
   })
 
-  test('keys are changed on all members while events flow, and an absent member rejoins', async (t) => {
+  test(variation('keys are changed on all members while events flow, and an absent member rejoins'), async (t) => {
     const mixed = await MixedCluster.open(t)
     const [old, fresh] = [randomBytes(32).toString('base64'), randomBytes(16).toString('base64')]
     const key = async (name: string, text: string): Promise<string> => {

@@ -63,7 +63,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.doesNotMatch(mpv + vlc.complained(), /non-existing PPS|decode_slice_header|no frame|error while decoding/i)
   })
 
-  await all.test('sources: a URL, RTP, and a POST by ffmpeg', async (t) => {
+  await all.test(variation('sources: a URL, RTP, and a POST by ffmpeg'), async (t) => {
     const rtp = `rtp://${c.address}:${await freePort()}`
     startShell(t, b, `polycast stream send by-url http://${a.http}/live/cam1.ts`)
     startShell(t, c, `polycast stream send by-rtp ${rtp}`)
@@ -125,21 +125,24 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     assert.ok((await recording.arrayBuffer()).byteLength > statSync(video).size)
   })
 
-  await all.test('between sources at two nodes, any node begins a list and a recording, and neither lacks anything', async (t) => {
-    const clip = makeVideo(cluster.directory, 4)
-    await shell(t, b, `cat ${clip} | polycast stream send moving`)
-    for (const agent of [c, d]) {
-      await until('its last segment is listed', async () => (await listAt(agent, 'moving')).endsWith('moving~3.ts\n'))
-      await hasStopped(agent, 'moving')
-    }
-    const recording = await fetch(`http://${d.http}/live/moving.ts?from=1h`)
-    await shell(t, c, `cat ${clip} | polycast stream send moving --final`)
-    assert.equal((await recording.arrayBuffer()).byteLength, 2 * statSync(clip).size)
-    await until('its list has ended', async () => (await listAt(d, 'moving')).includes('ENDLIST'))
-    assert.match(await listAt(d, 'moving'), /moving~3\.ts\n#EXT-X-DISCONTINUITY\n.*\nmoving~4\.ts\n[^]*moving~7\.ts\n#EXT-X-ENDLIST/)
-    const last = await fetch(`http://${d.http}/live/moving~3.ts`)
-    assert.equal(picturesIn(await cluster.file('last.ts', Buffer.from(await last.arrayBuffer()))), 25)
-  })
+  await all.test(
+    variation('between sources at two nodes, any node begins a list and a recording, and neither lacks anything'),
+    async (t) => {
+      const clip = makeVideo(cluster.directory, 4)
+      await shell(t, b, `cat ${clip} | polycast stream send moving`)
+      for (const agent of [c, d]) {
+        await until('its last segment is listed', async () => (await listAt(agent, 'moving')).endsWith('moving~3.ts\n'))
+        await hasStopped(agent, 'moving')
+      }
+      const recording = await fetch(`http://${d.http}/live/moving.ts?from=1h`)
+      await shell(t, c, `cat ${clip} | polycast stream send moving --final`)
+      assert.equal((await recording.arrayBuffer()).byteLength, 2 * statSync(clip).size)
+      await until('its list has ended', async () => (await listAt(d, 'moving')).includes('ENDLIST'))
+      assert.match(await listAt(d, 'moving'), /moving~3\.ts\n#EXT-X-DISCONTINUITY\n.*\nmoving~4\.ts\n[^]*moving~7\.ts\n#EXT-X-ENDLIST/)
+      const last = await fetch(`http://${d.http}/live/moving~3.ts`)
+      assert.equal(picturesIn(await cluster.file('last.ts', Buffer.from(await last.arrayBuffer()))), 25)
+    },
+  )
 
   await all.test('a recording has all packets of sources that followed each other at two nodes', async (t) => {
     const clip = makeVideo(cluster.directory, 2)
@@ -155,7 +158,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
   })
 
   await all.test(
-    'a viewer at a tenth of the rate skips to key frames and is counted; another one gets each byte, over several parts',
+    variation('a viewer at a tenth of the rate skips to key frames and is counted; another one gets each byte, over several parts'),
     async (t) => {
       const heavy = makeVideo(cluster.directory, 12, '10M')
       const sending = startShell(t, a, `polycast stream send heavy ${heavy} --keep 30s`)
@@ -175,7 +178,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     },
   )
 
-  await all.test('after kill -9 of its node a stream goes on from another one, and its players with it', async (t) => {
+  await all.test(variation('after kill -9 of its node a stream goes on from another one, and its players with it'), async (t) => {
     const player = startShell(t, d, `polycast stream play cam1 -o - > ${file('moved.ts')}`)
     await until('it plays', () => (statSync(file('moved.ts'), { throwIfNoEntry: false })?.size ?? 0) > 0)
     assert.match(await shell(t, d, 'polycast stream ls'), /^cam1 +a +live /m)

@@ -49,7 +49,7 @@ test('a new release on real kubelets, with Helm 4', async (t) => {
     assert.equal(await kube.shell('k get pvc -o jsonpath={..spec.resources.requests.storage}'), '10Gi 10Gi')
   })
 
-  await t.test('a Deployment on both nodes takes one copy from the registry', async () => {
+  await t.test(variation('a Deployment on both nodes takes one copy from the registry'), async () => {
     await kube.shell('kubectl create deployment app --image registry.example.com/app:1 --replicas 4; kubectl rollout status deployment app')
     assert.equal(await kube.shell('kubectl get pods -o jsonpath={..nodeName} | xargs -n1 | sort -u | xargs'), 'n1 n2\n')
     await assertOneCopy()

@@ -1,7 +1,6 @@
 /** The commands of the pages on starting, deliveries and releases, on secured clusters. They are read from the pages. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { variation } from '#src/core/lib/testing/sampling.js'
 import { until } from '../testing/cluster.ts'
 import { assertShows, blocksOf, SERVICE_LINE, type Block } from '../testing/manual-pages.ts'
 import { needs } from '../testing/shell.ts'
@@ -98,7 +97,7 @@ test('getting started', NEEDS, async (t) => {
   })
 })
 
-test(variation('deliveries'), NEEDS, async (t) => {
+test('deliveries', NEEDS, async (t) => {
   const machines = await webCluster(t, 'deliveries', 'ci')
   await machines.run(`${APP_TAR}; echo '#!/bin/sh' > check.sh; chmod +x check.sh`)
   await follow(t, 'docs/operating/deliveries.md', machines, {
@@ -129,7 +128,7 @@ test(variation('deliveries'), NEEDS, async (t) => {
   })
 })
 
-test(variation('releases'), NEEDS, async (t) => {
+test('releases', NEEDS, async (t) => {
   const machines = await webCluster(t, 'releases')
   machines.variables['BUILD'] = '7'
   const release = (id: string, ...flags: string[]): string =>

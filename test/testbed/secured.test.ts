@@ -50,7 +50,7 @@ test('a secured cluster shows neither names nor contents', { skip }, async (t) =
   assert.deepEqual([...seen], [])
 })
 
-test('the same eyes see all of them in a cluster without encryption', { skip }, async (t) => {
+test(variation('the same eyes see all of them in a cluster without encryption'), { skip }, async (t) => {
   const { seen } = await watched(t, 'open', false)
   assert.deepEqual([...seen].toSorted(), TEXTS.toSorted())
 })

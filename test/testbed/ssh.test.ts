@@ -161,7 +161,7 @@ test("logins of one group share a destination's releases, and run none of each o
   assert.equal(await hosts.must(1, `find /srv/app -type f -perm /044 -exec grep -l 'id -un' {} + || :`), '')
 })
 
-test(variation('commands that are broken off leave nothing running'), NEEDS_SSHD, async (t) => {
+test('commands that are broken off leave nothing running', NEEDS_SSHD, async (t) => {
   const hosts = await open(t, 'sshkill', {}, {})
   const start = (...args: string[]): RunningCli => hosts.start(0, ['polycast', ...args, '--ssh', 'hosts.txt', '--json', ...PATIENT])
   /** Starts a delivery that would take minutes, and resolves once web1 has received part of it. */
@@ -186,7 +186,7 @@ test(variation('commands that are broken off leave nothing running'), NEEDS_SSHD
     assert.ok(receiptsOf(await start('send', 'large').result, 0)['web1']!.reusedBytes > 0)
   })
 
-  await t.test('a host whose process is killed gets its receipt, and Ctrl-C ends the rest', async () => {
+  await t.test(variation('a host whose process is killed gets its receipt, and Ctrl-C ends the rest'), async () => {
     const running = await begun('other')
     process.kill(hosts.strays(2).find(({ command }) => command.includes('ssh-host'))!.pid, 'SIGKILL')
     await until('web2 has its receipt', () => running.printed().includes('ssh-lost'))
@@ -195,7 +195,7 @@ test(variation('commands that are broken off leave nothing running'), NEEDS_SSHD
     await untilQuiet(hosts, 0, 1, 2)
   })
 
-  await t.test('a rollout whose operator is killed halfway finishes its hook, and can be undone', async () => {
+  await t.test(variation('a rollout whose operator is killed halfway finishes its hook, and can be undone'), async () => {
     await hosts.must(0, 'mkdir app; echo one >app/version')
     receiptsOf(await start('send', 'app', '--release', '--id', 'v1').result, 0)
     await hosts.must(0, 'echo two >app/version')
@@ -212,23 +212,23 @@ test(variation('commands that are broken off leave nothing running'), NEEDS_SSHD
     for (const host of [1, 2]) assert.equal(await hosts.must(host, 'cat /home/deploy/app/current/version'), 'one\n')
   })
 
-  await t.test('a host switches to a release even if it has switched to an older one with the same id', async () => {
+  await t.test(variation('a host switches to a release even if it has switched to an older one with the same id'), async () => {
     await hosts.must(1, 'rm /home/deploy/app/.polycast-orders.json')
     await hosts.must(0, 'echo three >app/version; polycast send app --ssh web1 --release --id v1 --no-then')
     assert.equal(await hosts.must(1, 'cat /home/deploy/app/current/version'), 'three\n')
   })
 
-  await t.test('an undo runs the command of its --then', async () => {
+  await t.test(variation('an undo runs the command of its --then'), async () => {
     await hosts.must(0, `polycast undo app --ssh web1 --then 'cp version ~/restarted'`)
     assert.equal(await hosts.must(1, 'cat /home/deploy/restarted'), 'one\n')
   })
 
-  await t.test('when its output pipe is closed, a command still delivers, here into the home directory itself', async () => {
+  await t.test(variation('when its output pipe is closed, a command still delivers, here into the home directory itself'), async () => {
     await hosts.must(0, 'mkdir dots; echo set >dots/.vimrc; polycast send dots --ssh web1 --dest /home/deploy --json | true')
     assert.equal(await hosts.must(1, 'cat /home/deploy/.vimrc'), 'set\n')
   })
 
-  await t.test('an operator without /proc, /sys and the calls of Linux sends a directory, and cleans up', async () => {
+  await t.test(variation('an operator without /proc, /sys and the calls of Linux sends a directory, and cleans up'), async () => {
     await hosts.must(0, `mkdir tree; echo leaf >tree/file`)
     // The hash's addon is loaded first, because this machine has none for macOS.
     const asMac = `require('/run/checkout/node_modules/@napi-rs/blake-hash'); Object.defineProperty(process, 'platform', { value: 'darwin' })`

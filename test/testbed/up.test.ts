@@ -50,7 +50,7 @@ function assertFails({ code, stderr }: CliResult, exitCode: number, message: Reg
   assert.equal(code, exitCode)
 }
 
-test('the first machine begins a cluster, and the others find it or are told where it is', needs('script'), async (t) => {
+test(variation('the first machine begins a cluster, and the others find it or are told where it is'), needs('script'), async (t) => {
   const { lan, data, run, up, upJson, atTerminal, config } = await openLan(t, 'up', 4)
   // The first machine has two networks and IPv6, and admits machines at an unusual port.
   lan.enableIpv6(0)
@@ -157,7 +157,7 @@ test('the first machine begins a cluster, and the others find it or are told whe
   })
 })
 
-test(variation('up never joins or starts an unsecured agent, and reports each obstacle'), async (t) => {
+test('up never joins or starts an unsecured agent, and reports each obstacle', async (t) => {
   const { lan, cluster, data, run, up, upJson, config } = await openLan(t, 'upopen', 2)
   const open = await startOn(cluster, lan, 0)
   const port = (address: string): string => address.split(':').at(-1)!

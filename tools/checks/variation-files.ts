@@ -5,7 +5,7 @@
 
 /** For a file of CI, the files that vary its subject. The paths are below test/, without `.test.ts`. */
 export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
-  'smoke/deliver': ['features/uneven', 'features/costs', 'features/long-use'],
+  'smoke/deliver': ['features/uneven', 'features/costs', 'features/long-use', 'faults/rest'],
   'storm/storm': ['faults/shared-disk', 'faults/arriving-directory', 'testbed/partition'],
   'storm/like-rsync/like-rsync': ['features/choosing', 'storm/like-rsync/send-checks'],
   'storm/ssh/ssh-storm': ['features/ssh-one-meaning', 'features/ssh-scripts', 'features/ssh-flags', 'testbed/ssh-ways'],
@@ -25,10 +25,11 @@ export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
   'faults/right-machine': ['testbed/addresses'],
   'interop/image-engines': ['interop/image-differential'],
   'interop/serf-wire': ['interop/serf-mixed', 'interop/serf-members', 'testbed/serf'],
+  'install/npm-tarball': ['install/npm'],
   'testbed/multicast': ['testbed/multicast-hostile', 'testbed/multicast-networks', 'testbed/interfaces', 'testbed/reach'],
   'testbed/ssh': ['features/ssh-releases', 'testbed/ssh-bench'],
   'testbed/ssh-up': ['install/ssh-service'],
-  'testbed/up': ['testbed/group'],
+  'testbed/readme': ['testbed/manual', 'testbed/group'],
 }
 
 /** The manual's site is published only with a release. The quick tier checks its links, and GitHub builds it for each push. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { casesOf, sampled } from '../../core/lib/testing/sampling.ts'
+import { IS_WHOLE, sampled } from '../../core/lib/testing/sampling.ts'
 import { runFleet } from './fleet-scenario.ts'
 
 test(sampled('each machine of a random fleet runs what the newest order for it says, or a good version'), () => {
   const occurred = new Set<string>()
-  for (let run = 0; run < casesOf(2000); run++) {
+  for (let run = 0; run < (IS_WHOLE ? 2000 : 80); run++) {
     const { violations, counts } = runFleet(`fleet/${run}`).checks
     assert.deepEqual(violations, [], `seed fleet/${run}`)
     for (const [kind, count] of Object.entries(counts)) if (count > 0) occurred.add(kind)

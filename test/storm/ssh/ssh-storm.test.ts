@@ -5,7 +5,7 @@ import { IS_WHOLE, sampled } from '#src/core/lib/testing/sampling.js'
 import { lackOfSshStorm, playOverSsh } from './ssh-launch.ts'
 
 const SEED = 1
-const SCENES_OF_CI = ['kills', 'releases', 'links']
+const SCENES_OF_CI = ['kills', 'releases']
 const lack = lackOfSshStorm()
 
 test(sampled('random operators, faults and planted links break no promise over ssh'), { skip: lack && `NOT RUN: ${lack}` }, async (t) => {

@@ -64,7 +64,7 @@ async function openBed(t: TestContext) {
   return { site, dest, sender, receiver, write, publish, fetch, output, deliver }
 }
 
-test('a new version has the id of the whole directory, and the receiver copies none of the unchanged files', async (t) => {
+test(variation('a new version has the id of the whole directory, and the receiver copies none of the unchanged files'), async (t) => {
   const bed = await openBed(t)
   assert.equal((await bed.deliver()).isSealedAtOnce, false)
   fs.rmSync(join(bed.site, '3/3'))
@@ -107,7 +107,7 @@ test(variation('a version can still be fetched when the next one has been publis
   assertHas(await bed.fetch(ticket), { contentId })
 })
 
-test('files are staged while they are fetched, and are removed if the order ends first', async (t) => {
+test(variation('files are staged while they are fetched, and are removed if the order ends first'), async (t) => {
   const bed = await openBed(t)
   const { ticket, contentId } = await bed.publish()
   const beside = (): string[] => fs.readdirSync(dirname(bed.dest)).filter((name) => name !== 'site')
