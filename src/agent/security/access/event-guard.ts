@@ -14,7 +14,7 @@ import { Writer } from '../../../core/wire/writer.ts'
 import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
 import { hasSeedRole, ownIdentity, PeerCheck } from '../../base/certificates/peer-check.ts'
 import { pemsOf } from '../../base/certificates/read-material.ts'
-import { remember } from '../../base/remember.ts'
+import { remember } from '../../../core/lib/remember.ts'
 import type { Credential } from './access-token.ts'
 import { UsedProofs } from './used-proofs.ts'
 

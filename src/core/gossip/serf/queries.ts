@@ -8,6 +8,7 @@
  */
 import { compileExpression } from './expression.ts'
 import { copyBytes, toHex, utf8Encode } from '../../lib/bytes.ts'
+import { remember } from '../../lib/remember.ts'
 import { isEndpoint } from '../swim/endpoint.ts'
 import { MAX_NAME_BYTES } from '../codec/memberlist-codec.ts'
 import { encodeSerfMessage, MAX_FILTERS } from '../codec/serf-codec.ts'
@@ -223,12 +224,9 @@ export class Queries {
     const deadlineAt = now + Math.max(query.timeoutNs, 0) / 1e6
     const request = this.#nextRequest++
     const kept: Query = { ...query, payload: copyBytes(query.payload) }
-    this.#requests.set(request, { query: kept, deadlineAt, isAnswered: false })
-    for (const [oldest, { isAnswered }] of this.#requests) {
-      if (this.#requests.size <= limits.maxOpenRequests) break
-      this.#requests.delete(oldest)
+    remember(this.#requests, request, { query: kept, deadlineAt, isAnswered: false }, limits.maxOpenRequests, ({ isAnswered }) => {
       if (!isAnswered) this.droppedRequests++
-    }
+    })
     this.#deliver(request, kept, deadlineAt)
   }
 
