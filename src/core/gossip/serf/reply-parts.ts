@@ -8,11 +8,11 @@
  * The proof is in the payload, because an older seed drops unknown fields when it passes on the reply of an outbound member. A long reply
  * travels apart from its proof. Together they would need a stream, and an asker cannot take thousands of streams at once.
  */
+import { crc32 } from '@exodus/bytes/crc.js'
 import { copyBytes } from '../../lib/bytes.ts'
 import { remember } from '../../lib/remember.ts'
 import { Reader } from '../../wire/reader.ts'
 import { Writer } from '../../wire/writer.ts'
-import { crc32 } from '../codec/crc32.ts'
 import { QUERY_FLAGS, type QueryResponse } from '../codec/serf-messages.ts'
 
 /** A reply's payload, and its unchecked proof if it has one. */
