@@ -69,7 +69,7 @@ test('outbound members are full members', async (all) => {
     assert.deepEqual([...s1.logged('"level":"stderr"'), ...s2.logged('"level":"stderr"')], [], 'warnings of Node')
   })
 
-  await all.test('a release is undone', async () => {
+  await all.test(variation('a release is undone'), async () => {
     for (const version of ['1', '2']) {
       await cluster.file('app/version', Buffer.from(version))
       await ok(s1, 'send', path.join(cluster.directory, 'app'), '--to', 'a1,b1', '--dest', 'app', '--release')
@@ -107,7 +107,7 @@ test('outbound members are full members', async (all) => {
       await until('all confirm that they take its plain event', async () => (await asker.cli('event', 'hello')).code === 0)
     })
 
-  await all.test('tags, state and topics go both ways', async () => {
+  await all.test(variation('tags, state and topics go both ways'), async () => {
     await ok(a1, 'tags', '--set', 'role=till')
     await until('b1 sees the tag', async () => (await listed(b1, 'a1'))?.tags['role'] === 'till')
     for (const [writer, reader] of [
@@ -130,7 +130,7 @@ test('outbound members are full members', async (all) => {
     assert.match((await s1.cli('seed', 'add', 'a1')).stderr, /it is an outbound member/)
   })
 
-  await all.test('an outbound member that was off gets its standing order when it is back', async () => {
+  await all.test(variation('an outbound member that was off gets its standing order when it is back'), async () => {
     await a2.end('SIGTERM')
     await until('it is listed as stopped', async () => (await listed(plain, 'a2'))?.isStopped === true)
     await ok(plain, 'send', await cluster.file('prices', Buffer.from('new')), '--to', 'all', '--no-here', '--dest', 'prices', '--standing')
@@ -138,7 +138,7 @@ test('outbound members are full members', async (all) => {
     await until('it has the file', async () => (await readFile(a2.received('prices'), 'utf8').catch(() => '')) === 'new')
   })
 
-  await all.test('a machine that comes later gets the content from its site', async () => {
+  await all.test(variation('a machine that comes later gets the content from its site'), async () => {
     const source = await cluster.file('late', sampleBytes('late', 8 * MIB))
     await s1.send(source, { selector: 'name=a1', dest: 'late' })
     // At this rate the seed alone would take a minute.
@@ -149,7 +149,7 @@ test('outbound members are full members', async (all) => {
     assert.ok(delivery.sentBytes < 6 * MIB, `the seed has sent ${delivery.sentBytes} bytes`)
   })
 
-  await all.test('a second machine with the same name gives way', async () => {
+  await all.test(variation('a second machine with the same name gives way'), async () => {
     const clone = await cluster.start('a1', await secured.outbound('a1', 'c', [s2.swarm], 'clone'))
     await clone.exited()
     assert.equal(clone.logged('name-conflict').length > 0, true)

@@ -4,7 +4,7 @@ import * as fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { Random } from '#src/core/lib/random.js'
-import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { BareHosts } from '../testing/bare-hosts.ts'
 import { Cluster, runCli, until, type Agent, type CliResult } from '../testing/cluster.ts'
 
@@ -87,7 +87,7 @@ test('several sources', async (t) => {
 
   const first = Number(process.env['TEST_SEED'] ?? 0)
   for (let seed = first; seed < first + SEEDS; seed++)
-    await t.test(variationIf(seed > first, `each way ends as one send for each source does, with the seed ${seed}`), async () => {
+    await t.test(variation(`each way ends as one send for each source does, with the seed ${seed}`), async () => {
       const random = new Random(`several ${seed}`)
       const parents = ['one', 'two'].map((name) => path.join(cluster.directory, `sources-${seed}`, name))
       for (const parent of parents) write(path.join(parent, 'unnamed'), 'never sent')
