@@ -104,8 +104,7 @@ async function run(options: RunOptions): Promise<number> {
   let running = resolved
   let restart = (_trial?: Trial): void => undefined
   const program = new OwnProgram(config.dataDirectory, options.version, (trial) => void isReady.then(() => restart(trial)))
-  let becomeReady!: () => void
-  const isReady = new Promise<void>((resolve) => (becomeReady = resolve))
+  const { promise: isReady, resolve: becomeReady } = Promise.withResolvers<void>()
   const start = (thread: Worker): Promise<Agent> =>
     startAgent({
       config: running.config,
@@ -236,8 +235,7 @@ type Reason = NodeJS.Signals | 'leave' | 'trial' | PolycastError
 
 /** Waits for the signal, the order to leave or the failure that ends the process. A second signal ends it at once. */
 function endOfProcess(): { promise: Promise<Reason>; end: (why: Reason) => void } {
-  let end: (why: Reason) => void = () => undefined
-  const promise = new Promise<Reason>((resolve) => (end = resolve))
+  const { promise, resolve: end } = Promise.withResolvers<Reason>()
   let isEnding = false
   for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     process.on(signal, () => {

@@ -230,7 +230,7 @@ export class DeliveredRecords {
     } catch (error) {
       if (this.#unwritten.size >= MAX_UNWRITTEN) throw error
       const pieces: Buffer[] = []
-      let bytes = [...this.#unwritten.values()].reduce((sum, { length }) => sum + length, 0)
+      let bytes = this.#unwritten.values().reduce((sum, { length }) => sum + length, 0)
       const copied = await copyLines(lines, async (piece) => {
         if ((bytes += piece.length) > MAX_UNWRITTEN_BYTES) throw error
         pieces.push(Buffer.from(piece))

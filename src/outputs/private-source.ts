@@ -32,5 +32,5 @@ function hasCredentials({ source, headers = {}, s3, hub }: SourceAccess): boolea
   const url = URL.parse(source)
   if (url === null) return false
   const hasLogin = url.username + url.password !== '' && !FTP_GUEST.test(source)
-  return hasLogin || [...url.searchParams.keys()].some((name) => SECRET_PARAMETER.test(name))
+  return hasLogin || url.searchParams.keys().some((name) => SECRET_PARAMETER.test(name))
 }

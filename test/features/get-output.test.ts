@@ -29,8 +29,7 @@ function randomText(): Buffer {
 }
 
 async function heldSource(t: TestContext): Promise<Source> {
-  let release = (): void => undefined
-  const released = new Promise<void>((resolve) => (release = resolve))
+  const { promise: released, resolve: release } = Promise.withResolvers<void>()
   let hasFailed = false
   const server = createServer((request, response) => {
     if (hasFailed) return void response.writeHead(404).end()

@@ -29,13 +29,9 @@ async function streamsOf({ pid, dataDirectory }: Agent): Promise<{ file: string;
 }
 
 async function flipBit(file: string, at: number): Promise<void> {
-  const handle = await open(file, 'r+')
-  try {
-    const { buffer } = await handle.read(Buffer.alloc(1), 0, 1, at)
-    await handle.write(Buffer.of(buffer[0]! ^ 1), 0, 1, at)
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(file, 'r+')
+  const { buffer } = await handle.read(Buffer.alloc(1), 0, 1, at)
+  await handle.write(Buffer.of(buffer[0]! ^ 1), 0, 1, at)
 }
 
 test('rebuilt layers on two agents', async (t) => {

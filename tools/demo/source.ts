@@ -73,12 +73,8 @@ async function sha256(file: string): Promise<string> {
 
 async function generate(file: string, bytes: number): Promise<void> {
   const piece = Buffer.alloc(PIECE_BYTES)
-  const handle = await open(file, 'wx')
-  try {
-    for (let written = 0; written < bytes; written += piece.length) await handle.writeFile(randomFillSync(piece))
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(file, 'wx')
+  for (let written = 0; written < bytes; written += piece.length) await handle.writeFile(randomFillSync(piece))
 }
 
 async function requireRoom(folder: string, bytes: number): Promise<void> {

@@ -114,6 +114,10 @@ export class Context {
     this.#endSignals()
   }
 
+  [Symbol.dispose](): void {
+    this.close()
+  }
+
   /** Prints a command's result: the document if --json was given, and the text otherwise. */
   report(document: unknown, text: () => string): void {
     if (this.isJson) this.printJson(document)
@@ -168,18 +172,14 @@ export async function withContext(
   onInterrupt: OnInterrupt,
   run: (context: Context) => Promise<number>,
 ): Promise<number> {
-  const context = await Context.open(options)
-  try {
-    if (onInterrupt === 'handle') return await run(context)
-    context.api.endWith(context.interrupted)
-    const interrupted = new Promise<void>((resolve) => onAbort(context.interrupted, resolve)).then(async () => {
-      if (onInterrupt === 'end') return INTERRUPTED
-      throw await failure('cancelled', { reason: 'Ctrl-C' })
-    })
-    // An interruption aborts the command's request too, which is not a failure of its own.
-    const ended = run(context).catch((error: unknown) => (context.interrupted.aborted ? interrupted : Promise.reject(error)))
-    return await Promise.race([ended, interrupted])
-  } finally {
-    context.close()
-  }
+  using context = await Context.open(options)
+  if (onInterrupt === 'handle') return await run(context)
+  context.api.endWith(context.interrupted)
+  const interrupted = new Promise<void>((resolve) => onAbort(context.interrupted, resolve)).then(async () => {
+    if (onInterrupt === 'end') return INTERRUPTED
+    throw await failure('cancelled', { reason: 'Ctrl-C' })
+  })
+  // An interruption aborts the command's request too, which is not a failure of its own.
+  const ended = run(context).catch((error: unknown) => (context.interrupted.aborted ? interrupted : Promise.reject(error)))
+  return await Promise.race([ended, interrupted])
 }

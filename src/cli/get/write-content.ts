@@ -7,7 +7,6 @@ import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
-import { closing } from '../../outputs/disk/closing.ts'
 import { Directory } from '../../outputs/disk/directory.ts'
 import { ownUmask } from '../../outputs/disk/own-umask.ts'
 import { isGuarded, trustedRealPath } from '../../outputs/disk/planted.ts'
@@ -166,7 +165,8 @@ async function openToWrite(path: string, flags: number = 0): Promise<fs.promises
   const real = isGuarded(path) ? await trustedRealPath(path) : path
   // A pipe without a name has no real path. Its link in /proc is all there is.
   if (!isGuarded(real)) return fs.promises.open(nativePath(path), O_WRONLY | flags)
-  return closing(Directory.openReal(dirname(real)), (parent) => fs.promises.open(parent.at(basename(real)), O_WRONLY | O_NOFOLLOW | flags))
+  await using parent = await Directory.openReal(dirname(real))
+  return await fs.promises.open(parent.at(basename(real)), O_WRONLY | O_NOFOLLOW | flags)
 }
 
 /** The descriptor of this process that a path like /dev/stdout or /dev/fd/3 stands for. */

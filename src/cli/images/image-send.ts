@@ -54,7 +54,7 @@ export async function sendImage(given: string, { to, as, load, engine, from, ...
   const archiveOf = (context: Context): Promise<string> =>
     kind === 'path' ? absolutePath(source, 'send') : spool(context, source, kind, from)
   if (to === undefined) return (await import('../ssh/ssh-send.ts')).sendOverSsh(archiveOf, { ...flags, asImage })
-  const context = await Context.open(flags)
+  using context = await Context.open(flags)
   try {
     const path = await archiveOf(context)
     const options = { ...flags, to, asImage, here: flags.here !== false }
@@ -69,8 +69,6 @@ export async function sendImage(given: string, { to, as, load, engine, from, ...
   } catch (error) {
     if (context.interrupted.aborted && !hasCode(error, 'upload-timeout')) return INTERRUPTED
     throw error
-  } finally {
-    context.close()
   }
 }
 

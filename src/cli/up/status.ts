@@ -28,20 +28,16 @@ export async function status(flags: AgentFlags & CommonOptions): Promise<number>
   }
   const api = wish.isApiNamed || flags.api !== undefined || local === undefined ? undefined : await apiOf(local, flags)
   first.close()
-  const context = await Context.open(api === undefined ? flags : { ...flags, api })
-  try {
-    const isDown = local !== undefined && local.holder === undefined && (local.service?.pid ?? 0) === 0
-    const answers = isDown ? undefined : await ask(context, local)
-    if (context.interrupted.aborted) return INTERRUPTED
-    const report =
-      answers === undefined
-        ? await silentStatus(context, local, wish.isApiNamed ? undefined : fault)
-        : await runningStatus(context, local, answers)
-    context.report(report, () => statusText(report, Date.now()))
-    return report.state !== 'running' ? IS_SILENT : report.problems.some(({ severity }) => severity === 'problem') ? HAS_PROBLEM : 0
-  } finally {
-    context.close()
-  }
+  using context = await Context.open(api === undefined ? flags : { ...flags, api })
+  const isDown = local !== undefined && local.holder === undefined && (local.service?.pid ?? 0) === 0
+  const answers = isDown ? undefined : await ask(context, local)
+  if (context.interrupted.aborted) return INTERRUPTED
+  const report =
+    answers === undefined
+      ? await silentStatus(context, local, wish.isApiNamed ? undefined : fault)
+      : await runningStatus(context, local, answers)
+  context.report(report, () => statusText(report, Date.now()))
+  return report.state !== 'running' ? IS_SILENT : report.problems.some(({ severity }) => severity === 'problem') ? HAS_PROBLEM : 0
 }
 
 /** Works out the API address of this machine's agent from the flags that it runs with. Returns undefined if that is not possible. */

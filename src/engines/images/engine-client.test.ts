@@ -14,8 +14,7 @@ function run(script: string, more: Partial<ClientRun> = {}, ...args: readonly st
 
 /** An input without an end. `closed` resolves when its reader has left. */
 function endless(): { input: AsyncIterable<Uint8Array>; closed: Promise<void> } {
-  let close: (() => void) | undefined
-  const closed = new Promise<void>((resolve) => (close = resolve))
+  const { promise: closed, resolve: close } = Promise.withResolvers<void>()
   async function* input(): AsyncGenerator<Uint8Array> {
     try {
       for (;;) yield PIECE

@@ -55,7 +55,7 @@ export function mergeRevocations(known: readonly string[], told: readonly string
   const lines = [...new Set([...known, ...told])]
   const isReplacement = replacementTest(lines)
   const { replacedNames } = readRevocations(lines.join('\n'))
-  const newest = [...replacedNames.values()].reduce((a, b) => Math.max(a, b), 0)
+  const newest = replacedNames.values().reduce((a, b) => Math.max(a, b), 0)
   const isNeeded = (line: string): boolean =>
     timeOf(line) === replacedNames.get(line.split(' ')[1] ?? '') && timeOf(line) > newest - REPLACEMENT_MS.seed
   return lines.filter((line) => !isReplacement(line) || isNeeded(line))

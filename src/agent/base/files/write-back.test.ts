@@ -99,8 +99,7 @@ test('a file that is only read is never synced', async () => {
 })
 
 test('every later sync reports the error of an early one, also of one that is still running', async () => {
-  let release = (): void => undefined
-  const held = new Promise<void>((resolve) => (release = resolve))
+  const { promise: held, resolve: release } = Promise.withResolvers<void>()
   const { write, sync, made, failures } = follow({ hasLibrary: false, answer: () => held.then(() => errno('EIO')) })
   await write(0)
   const synced = sync()
@@ -111,8 +110,7 @@ test('every later sync reports the error of an early one, also of one that is st
 })
 
 test('hanging disks take two threads at most, and hold up no sync of another file', async () => {
-  let release = (): void => undefined
-  const held = new Promise<void>((resolve) => (release = resolve))
+  const { promise: held, resolve: release } = Promise.withResolvers<void>()
   const files = [follow({ answer: () => held }), follow({ answer: () => held }), follow(), follow()] as const
   for (const { write } of files) await write(0)
   await files[2].sync()

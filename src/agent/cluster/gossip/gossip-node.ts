@@ -638,8 +638,7 @@ export class GossipNode {
   async query(order: OutgoingQuery, onReply: (reply: ArrivedReply) => void, signal?: AbortSignal): Promise<void> {
     this.#requireCluster()
     const query = this.#nextQuery++
-    let end = (): void => undefined
-    const ended = new Promise<void>((resolve) => (end = resolve))
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>()
     this.#queries.set(query, { onReply, end })
     const unlisten = onAbort(signal, end)
     try {

@@ -56,7 +56,7 @@ export function parseSelector(text: string): Selector {
  * ever. Recorded orders may still have one. Errors: selector-invalid.
  */
 export function refuseOperators({ text, terms }: Selector, members: readonly Pick<Member, 'name' | 'tags'>[]): void {
-  const key = [...terms.keys()].find((one) => one.endsWith('!') && members.every(({ tags }) => tags[one] === undefined))
+  const key = terms.keys().find((one) => one.endsWith('!') && members.every(({ tags }) => tags[one] === undefined))
   if (key !== undefined) throw invalid(text, text.indexOf(key) + key.length - 1, 'there is no "!=", so name the members that are meant')
   const pattern = PATTERN.test(text) ? unmatchedTerms({ text, terms }, members).find((term) => PATTERN.test(term)) : undefined
   if (pattern !== undefined)

@@ -341,8 +341,7 @@ export class Records {
     const asked = new Set([calls.selfName])
     const answered = [calls.selfName]
     let isWhole = true
-    let end: (names: string[]) => void = () => undefined
-    const enough = new Promise<string[]>((resolve) => (end = resolve))
+    const { promise: enough, resolve: end } = Promise.withResolvers<string[]>()
     const askNew = async (): Promise<void> => {
       const names = [...new Set([...this.replicas.of(subject).map(({ name }) => name), ...also])].filter((name) => !asked.has(name))
       for (const name of names) asked.add(name)

@@ -37,7 +37,7 @@ export async function importCatalog(parts: CatalogParts, file: AsyncIterable<Uin
       if (newer.length > 0) ofKind.push([subject, newer])
       // As in an export, a removal counts for nothing, unless it removes something here.
       if (newer.length > 0 && [...newer, ...known].some(({ value }) => value !== '')) result.imported[kind]++
-      else if ([...records.values()].some(({ value }) => value !== '')) result.unchanged++
+      else if (records.values().some(({ value }) => value !== '')) result.unchanged++
     }
     changes.set(kind, ofKind)
   }

@@ -86,8 +86,7 @@ export class Ranks {
     const [replicas, receivers] = [this.#replicas(), [...selected].filter(isUp).slice(0, ASKED_RECEIVERS)]
     const times = new Map([[calls.selfName, this.now()]])
     const countOf = (names: string[]): number => names.filter((name) => times.has(name)).length
-    let onEnough = (): void => undefined
-    const enough = new Promise<void>((resolve) => (onEnough = resolve))
+    const { promise: enough, resolve: onEnough } = Promise.withResolvers<void>()
     const ask = async (name: string): Promise<void> => {
       const told = await this.exchange(name)
       if (told !== undefined) times.set(name, told.time)
@@ -95,7 +94,7 @@ export class Ranks {
     }
     const all = Promise.all([...new Set([...replicas, ...receivers])].map(ask))
     await within(clock, PATIENCE_MS, Promise.race([enough, all]))
-    if ([...times.values()].every((time) => time === undefined)) await all
+    if (times.values().every((time) => time === undefined)) await all
     return [...times.values()]
   }
 

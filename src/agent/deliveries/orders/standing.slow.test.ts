@@ -127,8 +127,7 @@ test('a standing order is not done because an absent member returns while older 
   const events: string[] = []
   delivery.follow(({ event }) => events.push(event))
   await passUntil(bed.clock, () => finish !== undefined)
-  let release = (): void => undefined
-  const held = new Promise<void>((resolve) => (release = resolve))
+  const { promise: held, resolve: release } = Promise.withResolvers<void>()
   bed.cluster.pieceGate = () => held
   await bed.start('web2', { role: 'web' })
   await bed.shown('ci', delivery.id, ({ members }) => members.length === 2)

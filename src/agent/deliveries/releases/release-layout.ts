@@ -116,16 +116,12 @@ export class Layout {
   /** Errors: release-history-unreadable. */
   async readHistory(): Promise<History> {
     try {
-      const handle = await pooled.open(this.#dest.at(HISTORY), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
-      try {
-        const file = lookOf(await handle.stat({ bigint: true }))
-        if (file.kind !== 'file' || file.bytes > MAX_HISTORY_BYTES) throw new Error('it is not a small file')
-        const history = historySchema.acceptJson(Buffer.from(textOf(await handle.readFile())))
-        if (history === undefined) throw new Error('it is damaged, or a later version of Polycast wrote it')
-        return await this.#withoutStrayLinks(history, file)
-      } finally {
-        await handle.close()
-      }
+      await using handle = await pooled.open(this.#dest.at(HISTORY), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+      const file = lookOf(await handle.stat({ bigint: true }))
+      if (file.kind !== 'file' || file.bytes > MAX_HISTORY_BYTES) throw new Error('it is not a small file')
+      const history = historySchema.acceptJson(Buffer.from(textOf(await handle.readFile())))
+      if (history === undefined) throw new Error('it is damaged, or a later version of Polycast wrote it')
+      return await this.#withoutStrayLinks(history, file)
     } catch (error) {
       if (errnoOf(error) === 'ENOENT') return emptyHistory()
       throw fail('release-history-unreadable', { path: join(this.path, HISTORY), reason: explainError(error) }, error)
@@ -222,13 +218,9 @@ export class Layout {
     }
     await this.#checkLink()
     // ext4 wipes the text of a link when it frees it, even while a reader follows it. So the old link is held open a little longer.
-    const old = await pooled.open(current, O_PATH | O_NOFOLLOW).catch(() => undefined) // there may be none
-    try {
-      await (text === undefined ? pooled.rm(current, { force: true }) : pooled.rename(next, current))
-      await this.#dest.sync()
-    } finally {
-      await old?.close()
-    }
+    await using _old = await pooled.open(current, O_PATH | O_NOFOLLOW).catch(() => undefined) // there may be none
+    await (text === undefined ? pooled.rm(current, { force: true }) : pooled.rename(next, current))
+    await this.#dest.sync()
   }
 
   /** The absolute path that the text of a link names. */

@@ -38,7 +38,7 @@ export class NamedSubscriptions {
     for (const [key, text] of tables.closed.values) this.#positions.get(key.slice(0, key.lastIndexOf(' ')))?.add(text)
     for (const [name, text] of tables.subscriptions.values) this.#positions.get(name)!.add(text)
     this.endings = new Endings(host, tables, (topic) =>
-      [...tables.workers.values.values()].some(({ patterns }) => patterns.some((pattern) => covers(pattern, topic))),
+      tables.workers.values.values().some(({ patterns }) => patterns.some((pattern) => covers(pattern, topic))),
     )
     this.endings.observers.add({ changed: ({ epoch }) => this.#closeAtEnd(epoch), dropped: (ending) => this.#dropped(ending) })
     for (const { epoch } of this.endings.all()) this.#closeAtEnd(epoch)

@@ -66,7 +66,7 @@ export class Topics {
     directory.nodes.add((node) => {
       if (this.subscribers > 0 && !directory.isUp(node)) for (const subscription of this.#subscriptions) subscription.reviewSoon()
     })
-    this.#hasOldTopics = [...chains.host.records.values.values()].some(({ kind }) => kind === 'topic')
+    this.#hasOldTopics = chains.host.records.values.values().some(({ kind }) => kind === 'topic')
     this.#writers = writers
     this.#keepMs = keepMs
   }

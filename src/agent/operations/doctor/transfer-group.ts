@@ -54,8 +54,7 @@ export async function tryTransferGroup(self: string, { links, port }: MulticastR
 export async function hearsTransferGroup({ group, source, port }: GroupTrial): Promise<boolean | undefined> {
   const [via, ...others] = listInterfaces().filter((one) => isInSubnet(source, one))
   if (via === undefined || others.some(({ name }) => name !== via.name) || !isSessionGroup(group)) return undefined
-  let settle: (isHeard: boolean) => void
-  const heard = new Promise<boolean>((resolve) => (settle = resolve))
+  const { promise: heard, resolve: settle } = Promise.withResolvers<boolean>()
   const socket = await openGroupSocket({ interface: via, group, source, port, onPacket: () => settle(true) }).catch(() => undefined)
   if (socket === undefined) return undefined
   const timer = setTimeout(() => settle(false), LISTEN_MS)

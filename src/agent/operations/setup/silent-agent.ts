@@ -45,12 +45,8 @@ export async function describeSilent({ directory, service }: OwnAgent): Promise<
 
 /** The last whole lines of a file. */
 async function endOf(path: string): Promise<string> {
-  const file = await open(path)
-  try {
-    const position = Math.max(0, (await file.stat()).size - LOG_END_BYTES)
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(LOG_END_BYTES), 0, LOG_END_BYTES, position)
-    return buffer.toString('utf8', position === 0 ? 0 : buffer.indexOf('\n') + 1, bytesRead)
-  } finally {
-    await file.close()
-  }
+  await using file = await open(path)
+  const position = Math.max(0, (await file.stat()).size - LOG_END_BYTES)
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(LOG_END_BYTES), 0, LOG_END_BYTES, position)
+  return buffer.toString('utf8', position === 0 ? 0 : buffer.indexOf('\n') + 1, bytesRead)
 }

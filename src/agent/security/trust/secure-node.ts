@@ -89,7 +89,7 @@ export async function invite(
   const { lifetimeMs = TOKEN_LIFETIME_MS, ...terms } = invitation
   const now = Date.now()
   // The token is dated after every revocation, even one by a seed whose clock is ahead. Otherwise it could not readmit the revoked machine.
-  const createdAt = [...(await issuer.revokedNames()).values()].reduce((time, revokedAt) => Math.max(time, revokedAt + 1), now)
+  const createdAt = (await issuer.revokedNames()).values().reduce((time, revokedAt) => Math.max(time, revokedAt + 1), now)
   const expiresAt = now + lifetimeMs
   const [newest = ''] = await issuer.authorities()
   const token = makeJoinToken(newest)

@@ -127,8 +127,7 @@ export class AgentDataPlane extends PlaneThread {
     signal?: AbortSignal,
   ): Promise<PublishedContent | undefined> {
     return new Promise((resolve, reject) => {
-      let onOtherVersion = (): void => undefined
-      const otherVersion = new Promise<void>((noted) => (onOtherVersion = noted))
+      const { promise: otherVersion, resolve: onOtherVersion } = Promise.withResolvers<void>()
       // If the thread gets stuck, the call cannot always be repeated.
       // A producer's pieces can be read only once, and the key of a content that has begun is lost with the thread.
       let mayRepeat = typeof input !== 'function'

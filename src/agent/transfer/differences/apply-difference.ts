@@ -22,7 +22,7 @@ export async function* applyDifference(
   { blobBytes, scratch }: { readonly blobBytes: number; readonly scratch: Scratch },
 ): AsyncGenerator<BlobPiece, void, undefined> {
   let old: OlderBlob | undefined
-  const bytes = new ByteReader(difference)
+  await using bytes = new ByteReader(difference)
   try {
     const beginning = await take(bytes, MAGIC_BYTES)
     const form = [GZIP_FORM, TAR_FORM, ANY_FORM].find(({ magic }) => equalBytes(magic, beginning))
@@ -44,7 +44,6 @@ export async function* applyDifference(
     }
   } finally {
     await old?.close()
-    await bytes.close()
   }
 }
 

@@ -54,7 +54,7 @@ export class ByteReader {
   }
 
   /** Tells the input that no more bytes are needed. */
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await this.#pieces.return?.()
   }
 }

@@ -65,12 +65,8 @@ async function* stored(tar: Pieces): AsyncGenerator<Uint8Array, void, undefined>
 
 /** The older layer as a tar: as it is, or unpacked from its gzip. */
 async function* olderTar(blob: Pieces): AsyncGenerator<Uint8Array, void, undefined> {
-  const input = new ByteReader(blob)
-  try {
-    yield* isTar(await input.peek(TAR_HEADER_BYTES)) ? input.rest() : unpacked(input.rest())
-  } finally {
-    await input.close()
-  }
+  await using input = new ByteReader(blob)
+  yield* isTar(await input.peek(TAR_HEADER_BYTES)) ? input.rest() : unpacked(input.rest())
 }
 
 async function* unpacked(gzip: Pieces): AsyncGenerator<Uint8Array, void, undefined> {

@@ -36,13 +36,9 @@ export async function* makeDifference(
   newer: AsyncIterable<Uint8Array>,
   making: Making,
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const input = new ByteReader(newer)
-  try {
-    const form = making.isAny === true ? ANY_FORM : isTar(await input.peek(TAR_HEADER_BYTES)) ? TAR_FORM : GZIP_FORM
-    yield* betweenBlobs(form.olderBlob(older), form.newerBlob(input.rest()), form, making)
-  } finally {
-    await input.close()
-  }
+  await using input = new ByteReader(newer)
+  const form = making.isAny === true ? ANY_FORM : isTar(await input.peek(TAR_HEADER_BYTES)) ? TAR_FORM : GZIP_FORM
+  yield* betweenBlobs(form.olderBlob(older), form.newerBlob(input.rest()), form, making)
 }
 
 async function* betweenBlobs(

@@ -47,7 +47,7 @@ function forAllHosts(entry: ArchivedRelease, logs: Logs): ArchivedRelease {
   const { undoes } = entry
   const isLeftOut = (entries: readonly ArchivedRelease[]): boolean =>
     entries.some(({ id }) => id === undoes) && !entries.some((other) => other.undoes === undoes)
-  return undoes !== undefined && [...logs.values()].some(isLeftOut) ? { ...entry, isComplete: false } : entry
+  return undoes !== undefined && logs.values().some(isLeftOut) ? { ...entry, isComplete: false } : entry
 }
 
 function accountsIn(logs: Logs): Account[] {

@@ -187,7 +187,7 @@ export class DirectDelivery {
     const outcome = { path: this.#path, preview, receivedBytes: 0, reusedBytes: 0 }
     try {
       await this.#judge(plan)
-      const closed = [...stage.tops.keys()].find((home) => isLocked(plan, home))
+      const closed = stage.tops.keys().find((home) => isLocked(plan, home))
       if (closed !== undefined) throw denied(stage.shownIn(closed))
       await stage.checkRoom(false)
       const rescued = await new DirectRescue(this.#shell, plan).foresee()

@@ -113,16 +113,12 @@ export class DirectSource {
     if (this.#held !== undefined) return yield await this.ids.then(() => this.#held!.subarray(file.offset + from, file.offset + to))
     const path = this.#pathOf(file.entry.path)
     try {
-      const handle = await open(nativePath(path), constants.O_RDONLY | constants.O_NONBLOCK)
-      try {
-        for (let at = from; at < to;) {
-          const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafeSlow(Math.min(READ_BYTES, to - at)), { position: at })
-          if (bytesRead === 0) throw fail('path-changed', { path })
-          at += bytesRead
-          yield buffer.subarray(0, bytesRead)
-        }
-      } finally {
-        await handle.close()
+      await using handle = await open(nativePath(path), constants.O_RDONLY | constants.O_NONBLOCK)
+      for (let at = from; at < to;) {
+        const { buffer, bytesRead } = await handle.read(Buffer.allocUnsafeSlow(Math.min(READ_BYTES, to - at)), { position: at })
+        if (bytesRead === 0) throw fail('path-changed', { path })
+        at += bytesRead
+        yield buffer.subarray(0, bytesRead)
       }
     } catch (error) {
       orNeedsAgent(fromErrno(error, { doing: 'read-path', path }))

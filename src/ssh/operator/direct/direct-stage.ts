@@ -155,7 +155,7 @@ export class DirectStage {
       making || ':',
     ]
     const answer = await this.#shell.ask('the making of directories', script.join(''), { paths: this.made.length })
-    const unmade = [...this.tops.keys()].find((home) => this.#wordIn(home) === answer.one('unmade'))
+    const unmade = this.tops.keys().find((home) => this.#wordIn(home) === answer.one('unmade'))
     if (answer.code !== 0) throw failureIn(answer, unmade === undefined ? this.shownPath : this.shownIn(unmade))
     this.outlastsLogin = answer.one('noted') === 'yes'
     if (this.outlastsLogin) this.#shell.atExit('stages', this.#cleanupIfFull() + droppingCleanup(record, false))

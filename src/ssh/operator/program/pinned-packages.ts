@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process'
 import { hash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
+import { mkdtempDisposable, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { unpackArchive } from '../../../agent/base/tar/tar-gzip.ts'
 import type { Files } from '../../shared/installed-app.ts'
@@ -67,23 +67,20 @@ export function fetchPinned(name: string, fetching: Fetching): Promise<Files> {
  * none of the package's code.
  */
 export async function fetchPackage(spec: string, { scratch, wanted, signal }: Fetching, sha512?: string): Promise<Files> {
-  const folder = await mkdtemp(join(scratch, 'partial.'))
-  try {
-    await npmPack(spec, folder, signal)
-    const tarball = join(folder, (await readdir(folder)).find((name) => name.endsWith('.tgz')) ?? 'package.tgz')
-    if (sha512 !== undefined && hash('sha512', await readFile(tarball), 'base64') !== sha512)
-      throw new Error(`the registry's ${spec} does not have the pinned hash`)
-    const files: Files = new Map()
-    for await (const { name, isFile, body } of unpackArchive(createReadStream(tarball))) {
-      const path = name.replace(/^package\//, '')
-      const pieces: Uint8Array[] | undefined = isFile && wanted.test(path) ? [] : undefined
-      for await (const piece of body) pieces?.push(piece)
-      if (pieces !== undefined) files.set(path, Buffer.concat(pieces))
-    }
-    return files
-  } finally {
-    await rm(folder, { recursive: true, force: true })
+  await using temporary = await mkdtempDisposable(join(scratch, 'partial.'))
+  const folder = temporary.path
+  await npmPack(spec, folder, signal)
+  const tarball = join(folder, (await readdir(folder)).find((name) => name.endsWith('.tgz')) ?? 'package.tgz')
+  if (sha512 !== undefined && hash('sha512', await readFile(tarball), 'base64') !== sha512)
+    throw new Error(`the registry's ${spec} does not have the pinned hash`)
+  const files: Files = new Map()
+  for await (const { name, isFile, body } of unpackArchive(createReadStream(tarball))) {
+    const path = name.replace(/^package\//, '')
+    const pieces: Uint8Array[] | undefined = isFile && wanted.test(path) ? [] : undefined
+    for await (const piece of body) pieces?.push(piece)
+    if (pieces !== undefined) files.set(path, Buffer.concat(pieces))
   }
+  return files
 }
 
 function npmPack(spec: string, cwd: string, signal: AbortSignal | undefined): Promise<void> {

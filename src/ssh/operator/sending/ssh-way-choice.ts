@@ -96,7 +96,7 @@ export class WayChoice {
   }
 
   get #wireRate(): number {
-    return [...this.#needs.values()].reduce((sum, { wireRate }) => sum + wireRate, 0)
+    return this.#needs.values().reduce((sum, { wireRate }) => sum + wireRate, 0)
   }
 
   /** The time that the program would have saved a host, with this delivery. */

@@ -56,8 +56,7 @@ export class EventOutcomes {
     const key = `${isAimed ? 'aimed' : 'all'} ${time} ${name}`
     const known = this.#entries.get(key)
     if (known !== undefined) return known
-    let settle: Entry['settle'] = () => undefined
-    const outcome = new Promise<HandlerOutcome>((resolve) => (settle = resolve))
+    const { promise: outcome, resolve: settle } = Promise.withResolvers<HandlerOutcome>()
     const entry: Entry = { id: { name, time, isAimed }, outcome, settle, isSettled: false }
     remember(this.#entries, key, entry, MAX_REMEMBERED)
     return entry

@@ -130,8 +130,7 @@ export class BlobReadings {
   begin(order: ReadOrder): BlobReading {
     const { digest } = order.by
     const progress: Progress = { isOpening: false, isStoring: false }
-    let onVerified: (content: VerifiedContent) => void = () => undefined
-    const verified = new Promise<VerifiedContent>((resolve) => (onVerified = resolve))
+    const { promise: verified, resolve: onVerified } = Promise.withResolvers<VerifiedContent>()
     const begun = this.#begin(order, progress, onVerified)
     const sealed = begun.then((publication) => this.#toItsEnd(order.by, publication))
     const reading: BlobReading = Object.assign(progress, { begun, sealed, verified })

@@ -21,8 +21,7 @@ async function bedOf(t: TestContext, hasWayOut: boolean = true) {
   server.on('/blob', serve({ bytes: BYTES }))
   const clock = new ManualClock(0)
   const seen = { waits: 0, bypasses: 0, releases: 0 }
-  let arrive = (): void => undefined
-  const arrived = new Promise<void>((resolve) => (arrive = resolve))
+  const { promise: arrived, resolve: arrive } = Promise.withResolvers<void>()
   const arriving: ReadableBlob = {
     from: 'peers',
     totalBytes: BYTES.length,

@@ -166,7 +166,7 @@ export class UpdateMaker {
   async #whileSent({ askedAt }: Update, id: string, { swarmId, rateBytesPerSec, priority }: UpdateParams): Promise<void> {
     const { dataPlane, clock, closing } = this.#parts
     const key = [swarmId, rateBytesPerSec, priority].join()
-    const [isHeld, isCounted] = [askedAt.has(key), [...askedAt.keys()].some((other) => other.startsWith(swarmId))]
+    const [isHeld, isCounted] = [askedAt.has(key), askedAt.keys().some((other) => other.startsWith(swarmId))]
     askedAt.set(key, clock.now())
     if (isHeld) return
     let [countedBytes, isFetched] = [0, false]

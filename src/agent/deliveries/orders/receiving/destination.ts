@@ -8,7 +8,6 @@
  */
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
 import { sourceNamesOf, type NamingTerms } from '../../../../core/delivery/source-names.ts'
-import { closing } from '../../../../outputs/disk/closing.ts'
 import { ownUmask } from '../../../../outputs/disk/own-umask.ts'
 import { Directory, isWithin, Roots } from '../../../../outputs/disk/directory.ts'
 import { defaultModeOf } from '../../../../outputs/disk/extended-attributes.ts'
@@ -159,14 +158,10 @@ export async function hungDiskOf(roots: readonly string[], request: WantedPlace,
 /** If the path is a symbolic link, returns its target, and otherwise the path itself. The result is always below a root. */
 async function followed(path: string, roots: readonly string[]): Promise<string> {
   try {
-    const start = await Directory.openReal(dirname(path))
-    try {
-      const end = await followLinks(start, basename(path), await Roots.find(roots))
-      await end.directory.close()
-      return join(end.directory.real, end.name)
-    } finally {
-      await start.close()
-    }
+    await using start = await Directory.openReal(dirname(path))
+    const end = await followLinks(start, basename(path), await Roots.find(roots))
+    await end.directory.close()
+    return join(end.directory.real, end.name)
   } catch (error) {
     throw wordedFailure(error, path)
   }
@@ -221,12 +216,13 @@ async function realDirectory(
   if (parent !== realRoot && !isBelow(realRoot, parent)) return parent
   const made = unlessOwn(join(parent, basename(path)), { ...wish, placing: undefined })
   await checkMounted(made, wish.placing)
-  await closing(Directory.openReal(parent), async (above) => {
+  try {
+    await using above = await Directory.openReal(parent)
     const mode = (await runInPool(parent, defaultModeOf(above.at('./')))) ?? parentMode(wish.placing ?? {}, ownUmask())
-    return createParent(above, basename(path), NOT_ORDERED, mode)
-  }).catch((error: unknown) => {
+    await createParent(above, basename(path), NOT_ORDERED, mode)
+  } catch (error) {
     throw fromErrno(error, { doing: 'write-dest', path: made })
-  })
+  }
   // If a dangling link already has the directory's name, this call fails.
   return realDirectory(made, realRoot, { createDirectories: false })
 }

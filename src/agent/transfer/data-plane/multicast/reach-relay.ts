@@ -95,10 +95,10 @@ export class ReachRelay {
       }
     }
     const names = new Set(reached.map(({ name }) => name))
-    const gone = [...this.#reached].filter((name) => !names.has(name))
-    const come = [...names].filter((name) => !this.#reached.has(name))
+    const gone = [...this.#reached.difference(names)]
+    const come = names.difference(this.#reached)
     this.#reached = names
-    if (gone.length + come.length > 0) {
+    if (gone.length + come.size > 0) {
       log('debug', 'whom multicast reaches has changed', {
         reached: names.size,
         ...(gone.length === 0 ? {} : { noLonger: gone.slice(0, 16) }),

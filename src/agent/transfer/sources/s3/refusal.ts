@@ -104,7 +104,7 @@ function otherCause(code: string, body: string, { searchParams }: URL): string {
   const message = (textIn(body, 'Message') ?? '').split(/\p{Cc}/u, 1)[0]!.slice(0, MAX_MESSAGE_CHARACTERS)
   // A longer message says which policy refuses.
   if (code !== 'AccessDenied' || !/^(?:Access Denied\.?)?$/i.test(message)) return `the store says "${message}"`
-  const isSigned = [...searchParams.keys()].some((name) => /signature$/i.test(name))
+  const isSigned = searchParams.keys().some((name) => /signature$/i.test(name))
   if (searchParams.has('list-type')) return isSigned ? 'these keys may not list it' : 'it may not be listed without keys'
   // S3 reveals that an object is missing only to callers that may list its bucket.
   return `${isSigned ? 'these keys may not read it' : 'it may not be read without keys'}, or it does not exist`
