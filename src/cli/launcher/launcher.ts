@@ -85,7 +85,7 @@ function cacheFolders(): string[] {
 }
 
 function carried(): ReadBytes {
-  const bytes = Buffer.from(process.getBuiltinModule('node:sea').getRawAsset(file) as ArrayBuffer)
+  const bytes = Buffer.from(process.getBuiltinModule('node:sea').getRawAsset(file))
   return (offset, length) => bytes.subarray(offset, offset + length)
 }
 
