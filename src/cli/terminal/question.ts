@@ -13,7 +13,7 @@ export async function askLine(question: string, signal: AbortSignal): Promise<st
   const lines = createInterface({ input, terminal: false })
   process.stderr.write(question)
   try {
-    return (await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)).value as string | undefined
+    return (await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)).value
   } finally {
     lines.close()
     if (input !== process.stdin) input.destroy()
@@ -37,7 +37,7 @@ export async function askSecret(question: string, signal: AbortSignal, interrupt
   const lines = createInterface({ input, terminal: true, historySize: 0 }).on('SIGINT', interrupt)
   process.stderr.write(question)
   try {
-    return (await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)).value as string | undefined
+    return (await unlessAborted(lines[Symbol.asyncIterator]().next(), signal)).value
   } finally {
     lines.close()
     if (input !== process.stdin) input.destroy()

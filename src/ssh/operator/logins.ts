@@ -155,10 +155,12 @@ export class Logins {
     } catch (thrown) {
       const error = questions?.fail(host, thrown) ?? thrown
       const knownGroups = groupsKnownBy(shell.lastWords, wishes)
+      // oxlint-disable-next-line typescript/return-await -- this attempt's questions must end before the next attempt does
       if (knownGroups !== undefined) return this.#logIn(target, signal, { ...learned, knownGroups })
       // A gateway may log in onwards with the agent that the operator's configuration forwards to it.
       const isKeyDenied = isPolycastError(error, 'ssh-failed') && error.params['variant'] === 'login'
       if (isKeyDenied && wishes.mayForwardAgent !== true && (await isAgentForwarded(target, sshCommand, signal)))
+        // oxlint-disable-next-line typescript/return-await -- this attempt's questions must end before the next attempt does
         return this.#logIn(target, signal, { ...learned, mayForwardAgent: true })
       throw error
     } finally {

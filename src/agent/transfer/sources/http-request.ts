@@ -218,6 +218,7 @@ export async function getOnce(
     if (signal.aborted) throw cancelledBy(signal)
     if (isLate) throw new TransientError(`${where}it did not answer for ${headTimeoutMs / 1000} s`)
     // A server may close an idle connection just as it is used again (RFC 9112, 9.3.1). That says nothing about the source.
+    // oxlint-disable-next-line typescript/return-await -- this attempt's timer must end before the next attempt does
     if (isReused && method !== 'POST' && ['ECONNRESET', 'EPIPE'].includes(errnoOf(error) ?? '')) return getOnce(client, method, url, own)
     // A failure from before the request was sent has been explained already, and has no code.
     throw sourceFailure(error, showUrl(url), (error as NodeJS.ErrnoException).code === undefined ? '' : where)

@@ -5,7 +5,7 @@
  * TLS reads ahead, so an end may send other bytes only once the other end has stopped reading through TLS. The accepting end stops first,
  * and says so with one byte. The dialling end answers with its hello, and the accepting end is silent until that has come.
  */
-import { Socket, type SocketConstructorOpts } from 'node:net'
+import { Socket } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { TLSSocket } from 'node:tls'
 import type { OnRead } from '../../../base/files/read-into.ts'
@@ -66,7 +66,7 @@ export function exit(socket: TLSSocket, end: 'dialling' | 'accepting', onread: O
   if (fd < 0) return undefined
   const [dialler, acceptor] = [keys.subarray(0, KEY_BYTES), keys.subarray(KEY_BYTES)]
   return {
-    socket: new Socket({ fd, readable: true, writable: true, onread } as SocketConstructorOpts).resume(),
+    socket: new Socket({ fd, readable: true, writable: true, onread }).resume(),
     cipher: end === 'dialling' ? new FrameCipher(dialler, acceptor) : new FrameCipher(acceptor, dialler),
   }
 }

@@ -24,7 +24,7 @@ export class LaneSocket {
 
   /** Begins to read. `closed` resolves with the reason for the connection's end. */
   open(onread: OnRead, signal: AbortSignal): { readonly socket: Socket; readonly closed: Promise<string> } {
-    const socket = new Socket({ fd: this.#fd, readable: true, writable: true, onread } as ConstructorParameters<typeof Socket>[0])
+    const socket = new Socket({ fd: this.#fd, readable: true, writable: true, onread })
     const unlisten = onAbort(signal, () => socket.destroy())
     let reason = 'the connection ended'
     socket.on('error', (error) => (reason = error.message))
