@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readFile } from 'node:fs/promises'
+import { mkdir, readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { askedHeaders, isCredential } from '#src/agent/deliveries/cache/cache-headers.js'
@@ -136,7 +136,7 @@ test(
   async (t) => {
     const site = await openSite(t, true)
     const { agents, hub, servers, run } = site
-    const [, a, b] = agents
+    const [s, a, b] = agents
     const [large, small] = [sampleBytes('outage', FILE_BYTES), Buffer.from('small')]
     for (const [name, data] of Object.entries({ large, small })) {
       publishWheel(servers.pypi, servers.wheels, name, data)
@@ -172,6 +172,8 @@ test(
     assertLeftOnce(servers.debian.sentBytes(deb), FILE_BYTES)
     assert.deepEqual(servers.proxy.requests, [])
     await assertGot(await getGated(b, TOKEN), gated)
+    const answersOf = async ({ dataDirectory }: Agent): Promise<Set<string>> => new Set(await readdir(path.join(dataDirectory, 'answers')))
+    await until('the seed has read each answer itself', async () => (await answersOf(a)).isSubsetOf(await answersOf(s)))
 
     for (const server of Object.values(servers)) server.outageStatus = 503
     hub.fault = () => ({ status: 503 })

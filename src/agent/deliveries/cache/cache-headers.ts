@@ -67,6 +67,11 @@ export function forSeeds(headers: RequestHeaders): RequestHeaders {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => HARMLESS.has(name) || OF_BODY.includes(name)))
 }
 
+/** The headers of a request for the whole answer, in the client's coding. */
+export function forWholeAnswer(headers: RequestHeaders): RequestHeaders {
+  return without(headers, [...CONDITIONS, ...OF_RANGE])
+}
+
 /** The headers of a request for the whole file as it is stored, whatever the client has already. */
 export function forWholeFile(headers: RequestHeaders): RequestHeaders {
   return without(headers, [...CONDITIONS, ...OF_RANGE, 'accept-encoding'])

@@ -131,6 +131,10 @@ export class Cache {
     observer.answered(upstream, status ?? response.statusCode)
   }
 
+  get readAgain(): Refreshes['readAgain'] {
+    return this.#refreshes.readAgain
+  }
+
   close(): void {
     this.#refreshes.close()
     this.#service.close()

@@ -22,7 +22,14 @@ export interface WithMemory {
   readonly memory: Reservation
 }
 
-export interface Exchange extends Asking, WithMemory {
+/** A request whose answer is read from the upstream. It may have no client, if the answer is only to be kept. */
+export interface Reading extends Asking, WithMemory {
+  readonly request: Pick<IncomingMessage, 'method'>
+  /** The answer is kept only if it has this version. */
+  readonly onlyVersion?: string
+}
+
+export interface Exchange extends Reading {
   readonly request: IncomingMessage
   readonly response: ServerResponse
   /** Counts bytes of the body. */

@@ -9,7 +9,7 @@ import { remember } from '../../../core/lib/remember.ts'
 import type { Clock } from '../../base/time/clock.ts'
 import { answeredHeaders, credentialsOf } from './cache-headers.ts'
 import { pathFor } from './cache-target.ts'
-import type { Exchange } from './exchange.ts'
+import type { Asking, Exchange } from './exchange.ts'
 import { atCommit, fileHeaders, hubFileOf } from './hub.ts'
 import { sendHeadOf, type LargeFile, type LargeFiles } from './large-files.ts'
 import { redirectTo, sendWhole } from './passed-answer.ts'
@@ -30,7 +30,7 @@ export class HubAnswers {
   }
 
   /** The large file that an answer describes, if any. The answer is discarded then. */
-  fileOf({ target }: Exchange, { answer }: UpstreamAnswer): LargeFile | undefined {
+  fileOf({ target }: Asking, { answer }: UpstreamAnswer): LargeFile | undefined {
     const file = target.index === undefined ? hubFileOf(answer.status, answer.headers) : undefined
     if (file === undefined) return undefined
     answer.discard()

@@ -27,7 +27,7 @@ const OF_DATA = /json|^(?:html?|gz|br|zst)$/i
 const ANY_INDEX = 'application/vnd.npm.install-v1+json, application/vnd.pypi.simple.v1+json, application/json;q=0.9, text/html;q=0.8'
 
 /** Whether a request is probably for an index. Package managers name its type, and ask for files with a wildcard. */
-export function wantsIndex({ target: { url, index }, headers }: Exchange): boolean {
+export function wantsIndex({ target: { url, index }, headers }: Asking): boolean {
   return index === undefined && (namesIndexType(headers) || url.pathname.endsWith('/') || isHubListing(url))
 }
 
@@ -41,7 +41,7 @@ export function forIndex(headers: RequestHeaders): RequestHeaders {
  * Whether a request is for an index whose links may need replacing. A client that uses the cache as a proxy comes back to it anyway, so its
  * links stay as they are.
  */
-export function isIndex({ target: { url, index, isProxied }, headers }: Exchange, answer: Answer): boolean {
+export function isIndex({ target: { url, index, isProxied }, headers }: Asking, answer: Answer): boolean {
   const isText = /[/+](?:html|json)$/.test(mediaTypeFrom(answer.headers['content-type']))
   if (!isText || (answer.status !== 200 && answer.status !== 206) || index !== undefined) return false
   if (isHubListing(url)) return true

@@ -245,7 +245,7 @@ export class LargeFiles {
   }
 
   /** Logs that a file bypasses the cluster. */
-  notePassed({ target }: Exchange, { code, message: reason }: Pick<PolycastError, 'code' | 'message'>): void {
+  notePassed({ target }: Asking, { code, message: reason }: Pick<PolycastError, 'code' | 'message'>): void {
     this.#fallbacks.note(target.upstream.name, { path: withoutTokens(target.url.pathname), code, reason })
   }
 

@@ -7,7 +7,7 @@
 import { asPolycastError } from '../../base/errors.ts'
 import { parseRanges } from '../../base/serving/range-header.ts'
 import { forbidsStoring, forFirstBytes, isWholeRange, without, type RequestHeaders } from './cache-headers.ts'
-import type { Exchange } from './exchange.ts'
+import type { Reading } from './exchange.ts'
 import { MAX_SMALL_BYTES, type FileNaming } from './file-naming.ts'
 import type { HubAnswers } from './hub-answers.ts'
 import { forIndex, isIndex, wantsIndex } from './indexes.ts'
@@ -40,7 +40,7 @@ const MAX_PASSED_RANGE_BYTES = 1024 * 1024
 const OF_RANGES = [206, 400, 416, 501]
 
 /** Whether the cluster may bring the bytes for a request. */
-export function mayShare({ request, headers }: Exchange): boolean {
+export function mayShare({ request, headers }: Reading): boolean {
   return request.method !== 'POST' && !forbidsStoring(headers) && !isShortRange(headers['range'])
 }
 
@@ -52,7 +52,7 @@ export class RequestRelay {
   }
 
   /** Errors: those of `UpstreamClient.ask` and of the taker. */
-  async send(exchange: Exchange, asked: Pick<Question, 'body' | 'mayGiveUp'>, taker: Taker): Promise<void> {
+  async send(exchange: Reading, asked: Pick<Question, 'body' | 'mayGiveUp'>, taker: Taker): Promise<void> {
     const { hub, naming, files, standIns } = this.#parts
     const { request, target, headers, left } = exchange
     const method = request.method as Question['method']

@@ -24,6 +24,7 @@ export interface CacheService {
   readonly address: string
   /** The URLs of the upstreams, by their names. */
   readonly upstreams: Record<string, string>
+  readonly readAgain: Cache['readAgain']
   /** Stops taking requests, and lets running downloads go on for `graceMs`. */
   close(graceMs: number): Promise<void>
 }
@@ -79,6 +80,7 @@ export async function startCache(options: StartCacheOptions): Promise<CacheServi
   return {
     address,
     upstreams: Object.fromEntries(upstreams.map(({ name, url }) => [name, url.origin + withoutTokens(url.pathname)])),
+    readAgain: async (...asked) => (await load()).readAgain(...asked),
     async close(graceMs) {
       await closeGently(server, graceMs)
       // A failure to load has been logged.

@@ -77,3 +77,10 @@ test("an old proof is refused, but one that only seems old is judged by its send
   web.askTime = async (member) => (member === 'seed' ? Date.now() : undefined)
   assert.equal(await judged(web, 'x', proof), 'seed')
 })
+
+test("only a seed's own signature over the same text counts as a seed's", async (t) => {
+  const { trust, seed, db, web } = bedOf(t)
+  const admin = readAccessToken(trust.token({ name: 'boss', role: 'admin' }))
+  const proofs = [seed.sign('x'), seed.sign('y'), db.sign('x'), seed.sign('x', admin), Uint8Array.of(1)]
+  assert.deepEqual(await Promise.all(proofs.map((proof) => web.isSignedBySeed('x', proof))), [true, false, false, false, false])
+})

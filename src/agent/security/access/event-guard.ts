@@ -120,13 +120,20 @@ export class EventGuard {
   }
 
   /** Whether a member has signed a text, with a certificate that is good now. The signature is checked in the thread pool. */
-  async isSignedBy(member: string, text: string, bytes: Uint8Array): Promise<boolean> {
+  isSignedBy(member: string, text: string, bytes: Uint8Array): Promise<boolean> {
+    return this.#isSigned(text, bytes, ({ name, role }) => name === member && (role === 'node' || role === 'seed'))
+  }
+
+  /** As `isSignedBy`, for any seed. */
+  isSignedBySeed(text: string, bytes: Uint8Array): Promise<boolean> {
+    return this.#isSigned(text, bytes, ({ role }) => role === 'seed')
+  }
+
+  async #isSigned(text: string, bytes: Uint8Array, isWanted: (signer: Identity) => boolean): Promise<boolean> {
     const proof = readProof(bytes)
     if (proof === undefined) return false
     const signer = this.#signerOf({ ...proof, at: this.#options.now() })
-    if (typeof signer === 'string') return false
-    const { name, role } = signer.identity
-    if (name !== member || (role !== 'node' && role !== 'seed')) return false
+    if (typeof signer === 'string' || !isWanted(signer.identity)) return false
     return new Promise((resolve) => verify(...checkOf(proof, text, signer), (error, holds) => resolve(error === null && holds)))
   }
 

@@ -150,9 +150,16 @@ export class AnswerStore {
 
   /**
    * Yields the pieces of a body, and keeps the answer once they have ended, unless a newer one is here. The caller does not wait for the
-   * end of that, but a later look-up does. A fault of the disk is logged, and does not disturb the pieces. Errors: those of `pieces`.
+   * end of that, but a later look-up does. A fault of the disk is logged, and does not disturb the pieces. With `onlyVersion`, an
+   * answer of another version is not kept. Errors: those of `pieces`.
    */
-  async *keeping(key: string, facts: AnswerFacts, pieces: AsyncIterable<Uint8Array> | [], ageMs = 0): AsyncGenerator<Uint8Array, void> {
+  async *keeping(
+    key: string,
+    facts: AnswerFacts,
+    pieces: AsyncIterable<Uint8Array> | [],
+    ageMs = 0,
+    onlyVersion?: string,
+  ): AsyncGenerator<Uint8Array, void> {
     const givenAt = this.#parts.clock.now() - ageMs
     const draft = new AnswerDraft(this.#pathOf(`${key}${this.#mark}${this.#drafts++}`), this.#parts.freeBytes)
     const bodyHash = createHash('sha256')
@@ -169,6 +176,7 @@ export class AnswerStore {
       if (!isWhole) await draft.drop()
     }
     const answer = withVersion({ ...facts, bodyBytes, bodyHash: bodyHash.digest('hex') })
+    if (onlyVersion !== undefined && answer.version !== onlyVersion) return draft.drop()
     const kept = this.#turns.run(key, async () => {
       if (!(await this.#renew(key, answer.version, givenAt))) await this.#replace(key, isWritten ? draft : undefined, answer, givenAt)
       await draft.drop()
@@ -178,8 +186,8 @@ export class AnswerStore {
   }
 
   /** As `keeping`, for a caller that does not need the pieces. */
-  async keep(key: string, facts: AnswerFacts, pieces: AsyncIterable<Uint8Array> | [] = [], ageMs = 0): Promise<void> {
-    for await (const _ of this.keeping(key, facts, pieces, ageMs));
+  async keep(key: string, facts: AnswerFacts, pieces: AsyncIterable<Uint8Array> | [] = [], ageMs = 0, onlyVersion?: string): Promise<void> {
+    for await (const _ of this.keeping(key, facts, pieces, ageMs, onlyVersion));
   }
 
   /**
@@ -316,7 +324,8 @@ function stampFor(answer: KeptAnswer, givenAt: number): Stamp {
 function withVersion(answer: Omit<KeptAnswer, 'version'>): KeptAnswer {
   const { head, file, variant, isIndex, withheld, isPrivate, bodyHash } = answer
   const told = head && [head.status, head.next, head.hubHeaders, TELLING_HEADERS.map((name) => head.headers[name])]
-  return { ...answer, version: hash('sha256', JSON.stringify([told, file?.digest, variant, isIndex, withheld, isPrivate, bodyHash])) }
+  const blob = file && [file.digest, file.version, file.totalBytes, head?.headers['x-linked-etag']]
+  return { ...answer, version: hash('sha256', JSON.stringify([told, blob, variant, isIndex, withheld, isPrivate, bodyHash])) }
 }
 
 async function readAt(file: FileHandle, offset: number, length: number): Promise<Buffer> {

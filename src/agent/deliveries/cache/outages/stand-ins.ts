@@ -12,6 +12,7 @@ import { readHead, writeHead, type WrittenHead } from '../written-head.ts'
 import {
   credentialsOf,
   forbidsStoring,
+  forSeeds,
   isCredential,
   isOfInstaller,
   mayBeStored,
@@ -23,11 +24,12 @@ import {
 } from '../cache-headers.ts'
 import { pathFor } from '../cache-target.ts'
 import { mayHaveSecret } from '../client-credentials.ts'
-import type { Exchange } from '../exchange.ts'
+import type { Reading } from '../exchange.ts'
 import type { FileNaming, NamedFile } from '../file-naming.ts'
 import { atCommit } from '../hub.ts'
 import { isIndex } from '../indexes.ts'
 import type { LargeFile } from '../large-files.ts'
+import { relayed } from '../seeds/via-seeds-calls.ts'
 import { headersAt, withAnswer, type UpstreamAnswer } from '../upstream-client.ts'
 import { hasToken } from '../upstream.ts'
 import type { AnswerReplicas } from './answer-replicas.ts'
@@ -47,6 +49,7 @@ export interface StandIn {
 interface Slot {
   readonly key: string
   readonly isPrivate: boolean
+  readonly reading: Reading
 }
 
 type Found = AgedAnswer & Slot
@@ -73,7 +76,7 @@ export class StandIns {
   }
 
   /** Returns the same answer, which is kept once its body has been read to the end. */
-  async keeping(exchange: Exchange, got: UpstreamAnswer): Promise<UpstreamAnswer> {
+  async keeping(exchange: Reading, got: UpstreamAnswer): Promise<UpstreamAnswer> {
     const { answer, next } = got
     const isKept = KEPT_STATUSES.includes(answer.status) || next !== undefined
     if (!this.#applies(exchange) || !(isKept || answer.status === 304)) return got
@@ -91,7 +94,7 @@ export class StandIns {
   }
 
   /** Keeps the name of the blob that an answer stands for. It serves both `GET` and `HEAD`. */
-  async keepFile(exchange: Exchange, got: UpstreamAnswer, { digest, version, totalBytes, headers }: LargeFile): Promise<void> {
+  async keepFile(exchange: Reading, got: UpstreamAnswer, { digest, version, totalBytes, headers }: LargeFile): Promise<void> {
     if (!this.#applies(exchange)) return
     const { url } = exchange.target
     const facts = factsOf(exchange, got)
@@ -102,13 +105,13 @@ export class StandIns {
   }
 
   /** The last answer to a request, from this node or its replicas. */
-  async find(exchange: Exchange): Promise<StandIn | undefined> {
+  async find(exchange: Reading): Promise<StandIn | undefined> {
     if (!this.#applies(exchange)) return undefined
     const hasOwn = (await this.#find(exchange, () => Promise.resolve())) !== undefined
     return this.#find(exchange, (key) => this.#replicas.fetch(key, hasOwn))
   }
 
-  async #find(exchange: Exchange, bring: Bring): Promise<StandIn | undefined> {
+  async #find(exchange: Reading, bring: Bring): Promise<StandIn | undefined> {
     const own = await this.#newest(exchange, bring)
     if (own !== undefined || ownerOf(exchange) === '') return own && this.#replay(exchange, own)
     // A client with credentials may be given an answer that anonymous clients got. An anonymous refusal is not used, because this client
@@ -118,19 +121,19 @@ export class StandIns {
     return status >= 400 || namesIn(headers['vary']).some(isCredential) ? undefined : this.#replay(exchange, forAll!)
   }
 
-  #applies({ request, headers }: Exchange): boolean {
+  #applies({ request, headers }: Reading): boolean {
     return this.#staleMs > 0 && request.method !== 'POST' && !forbidsStoring(headers)
   }
 
-  async #slotOf(exchange: Exchange, method: string, url: URL = exchange.target.url): Promise<Slot> {
+  async #slotOf(exchange: Reading, method: string, url: URL = exchange.target.url): Promise<Slot> {
     const owner = await this.#naming.hashOf(ownerOf(exchange), url.origin)
     const key = hash('sha256', JSON.stringify(['polycast answer 1', method, url.href, typesOf(exchange), owner]))
     // A secret under an unknown name still opens the answer to nobody else, because the query is part of the key.
-    return { key, isPrivate: owner !== '' || mayHaveSecret(url) || hasToken(exchange.target.upstream) }
+    return { key, isPrivate: owner !== '' || mayHaveSecret(url) || hasToken(exchange.target.upstream), reading: exchange }
   }
 
   async #keep(slot: Slot, facts: Omit<AnswerFacts, 'isPrivate'>): Promise<void> {
-    await this.#replicas.store.keep(slot.key, { ...facts, isPrivate: slot.isPrivate })
+    await this.#replicas.store.keep(slot.key, { ...facts, isPrivate: slot.isPrivate }, [], 0, slot.reading.onlyVersion)
     this.#tell(slot)
   }
 
@@ -139,12 +142,12 @@ export class StandIns {
     facts: Omit<AnswerFacts, 'isPrivate'>,
     body: AsyncIterable<Uint8Array>,
   ): AsyncGenerator<Uint8Array, void> {
-    yield* this.#replicas.store.keeping(slot.key, { ...facts, isPrivate: slot.isPrivate }, body)
+    yield* this.#replicas.store.keeping(slot.key, { ...facts, isPrivate: slot.isPrivate }, body, 0, slot.reading.onlyVersion)
     this.#tell(slot)
   }
 
   /** Renews the kept answer after a 304, by which the upstream has confirmed that the client's version is current. */
-  async #renew({ headers }: Exchange, slot: Slot): Promise<void> {
+  async #renew({ headers }: Reading, slot: Slot): Promise<void> {
     const { store } = this.#replicas
     const kept = await store.find(slot.key)
     if (kept?.head === undefined || !hasVersion(headers, kept.head)) return
@@ -152,15 +155,15 @@ export class StandIns {
     this.#tell(slot)
   }
 
-  #tell({ key, isPrivate }: Slot): void {
-    if (!isPrivate) this.#replicas.tell(key)
+  #tell({ key, isPrivate, reading: { target, headers, request } }: Slot): void {
+    if (!isPrivate) this.#replicas.tell(key, { ...relayed(target, forSeeds(headers)), method: request.method === 'HEAD' ? 'HEAD' : 'GET' })
   }
 
   /**
    * Finds the newest answer to the same request. If there is none, an answer for one of the request's media types will do. That way `npm
    * ci` gets the index that `npm install` fetched.
    */
-  async #newest(exchange: Exchange, bring: Bring): Promise<Found | undefined> {
+  async #newest(exchange: Reading, bring: Bring): Promise<Found | undefined> {
     const same = await this.#newestOf(exchange, bring)
     const types = typesOf(exchange)
     if (same !== undefined || types.length === 1 || types.length > MAX_TYPES) return same
@@ -168,7 +171,7 @@ export class StandIns {
     return found.find((one) => one !== undefined)
   }
 
-  async #newestOf(exchange: Exchange, bring: Bring): Promise<Found | undefined> {
+  async #newestOf(exchange: Reading, bring: Bring): Promise<Found | undefined> {
     const find = async (method: string): Promise<Found[]> => {
       const slot = await this.#slotOf(exchange, method)
       if (!slot.isPrivate) await bring(slot.key)
@@ -179,7 +182,7 @@ export class StandIns {
     return found.flat().toSorted((a, b) => a.ageMs - b.ageMs)[0]
   }
 
-  #replay(exchange: Exchange, found: Found): StandIn | undefined {
+  #replay(exchange: Reading, found: Found): StandIn | undefined {
     const { key, head, file, variant, bodyBytes, ageMs } = found
     const { request, target, headers: asked } = exchange
     if (head === undefined || variant !== variantHash(exchange, head.headers)) return undefined
@@ -213,11 +216,11 @@ export class StandIns {
 async function* noBody(): AsyncGenerator<Uint8Array, void> {}
 
 /** The media types that a request accepts. Their weights are dropped, because pip and uv accept the same types with different weights. */
-function typesOf({ headers }: Exchange): string[] {
+function typesOf({ headers }: Reading): string[] {
   return (headers['accept'] ?? '*/*').split(',').map((type) => type.split(';')[0]!.trim().toLowerCase())
 }
 
-function ownerOf({ target, headers }: Exchange): string {
+function ownerOf({ target, headers }: Reading): string {
   return credentialsOf(headersAt(target.url, target, headers))
 }
 
@@ -225,7 +228,7 @@ function withoutCredentials(headers: RequestHeaders): RequestHeaders {
   return without(headers, Object.keys(headers).filter(isCredential))
 }
 
-function factsOf(exchange: Exchange, got: UpstreamAnswer): { head: WrittenHead; variant: string } {
+function factsOf(exchange: Reading, got: UpstreamAnswer): { head: WrittenHead; variant: string } {
   const head = writeHead(got)
   return { head, variant: variantHash(exchange, head.headers) }
 }
@@ -234,7 +237,7 @@ function factsOf(exchange: Exchange, got: UpstreamAnswer): { head: WrittenHead; 
  * Hashes the request headers that an answer varies by. It omits `Accept`, which is part of the key, and `Accept-Encoding`, which is checked
  * separately.
  */
-function variantHash({ headers }: Exchange, { vary }: WrittenHead['headers']): string {
+function variantHash({ headers }: Reading, { vary }: WrittenHead['headers']): string {
   return hash('sha256', JSON.stringify(variantOf(without(headers, ['accept', 'accept-encoding']), vary)))
 }
 

@@ -6,12 +6,11 @@ import { showUrl } from '../../../transfer/sources/location.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'
 import { askSeeds, isNodeFault } from '../../contents/read-once/coordinators.ts'
 import { PIECE_BYTES, readHead } from '../written-head.ts'
-import type { RequestHeaders } from '../cache-headers.ts'
 import { refused, type CacheTarget } from '../cache-target.ts'
 import type { Asking } from '../exchange.ts'
 import type { NamedFile } from '../file-naming.ts'
 import type { Question, UpstreamAnswer } from '../upstream-client.ts'
-import { CACHE_ASK, CACHE_FETCH, CACHE_MORE, CACHE_READ, type BodyPart, type RelayedRequest } from './via-seeds-calls.ts'
+import { CACHE_ASK, CACHE_FETCH, CACHE_MORE, CACHE_READ, relayed, type BodyPart, type RelayedRequest } from './via-seeds-calls.ts'
 
 /** The timeout of a call to a seed, ms. The call ends sooner if one of the seed's own timeouts expires, or if the seed dies. */
 const TIMEOUT_MS = 360_000
@@ -90,10 +89,6 @@ export class SeedClient {
     }
     return askSeeds(this.#calls, params.index ?? params.url, ask, (reason) => failure(new URL(params.url), reason))
   }
-}
-
-function relayed({ upstream, url, index, isProxied }: CacheTarget, headers: RequestHeaders): RelayedRequest {
-  return { upstream: upstream.url.href, url: url.href, index: index?.href, isProxied, headers }
 }
 
 function nameOf({ digest, version, totalBytes }: NamedFile): NamedFile {

@@ -9,15 +9,22 @@ import { locationOf } from '../../../transfer/sources/http-request.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
 import { writeHead } from '../written-head.ts'
 import { forSeeds } from '../cache-headers.ts'
-import { confined } from '../cache-target.ts'
 import { withMemory, type Asking } from '../exchange.ts'
 import type { Indexes } from '../indexes.ts'
 import type { LargeFiles } from '../large-files.ts'
-import { requireDownload } from '../request-checks.ts'
 import { bodyOf, type UpstreamClient } from '../upstream-client.ts'
 import type { Upstream } from '../upstream.ts'
 import { OpenBodies } from './open-bodies.ts'
-import { CACHE_ASK, CACHE_FETCH, CACHE_MORE, CACHE_READ, type AskParams, type AskResult, type RelayedRequest } from './via-seeds-calls.ts'
+import {
+  CACHE_ASK,
+  CACHE_FETCH,
+  CACHE_MORE,
+  CACHE_READ,
+  targetOf,
+  type AskParams,
+  type AskResult,
+  type RelayedRequest,
+} from './via-seeds-calls.ts'
 
 interface Parts extends Pick<Node, 'calls' | 'clock'> {
   readonly upstreams: readonly Upstream[]
@@ -101,10 +108,8 @@ export class SeedService {
     const upstream = upstreams.find(({ url, isViaSeeds }) => isViaSeeds === true && url.href === request.upstream)
     if (upstream === undefined || !calls.self.isSeed)
       throw fail('bad-request', { reason: 'this node is not a seed with the same URL in its options cache and cache-via-seeds' })
-    const [url, index] = [new URL(request.url), request.index === undefined ? undefined : new URL(request.index)]
-    // The links of an index are read here, but go to no client.
-    const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) })
-    requireDownload(method, target)
+    const target = targetOf(request, upstream, method)
+    const { index } = target
     const asking = { target, headers: forSeeds(request.headers), left: this.#closed.signal }
     if (index !== undefined) await withMemory(budget, asking, (held) => indexes.requireLink(held, index, mayGiveUp))
     return asking

@@ -3,11 +3,15 @@ import { z } from 'zod'
 import type { Inferred } from '../../../base/inferred.ts'
 import { bytes, hex } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
+import type { RequestHeaders } from '../cache-headers.ts'
+import { confined, type CacheTarget } from '../cache-target.ts'
+import { requireDownload } from '../request-checks.ts'
+import type { Upstream } from '../upstream.ts'
 import { httpUrl, namedFile, piece, writtenHead } from '../written-head.ts'
 
 /** A client's request, without its credentials. */
 export type RelayedRequest = Inferred<typeof relayedRequest>
-const relayedRequest = z.object({
+export const relayedRequest = z.object({
   /** The URL of the upstream. */
   upstream: httpUrl,
   url: httpUrl,
@@ -16,6 +20,19 @@ const relayedRequest = z.object({
   isProxied: z.boolean(),
   headers: z.record(z.string().regex(/^[a-z-]+$/), z.string().regex(/^[\t -~\x80-\xff]*$/)),
 })
+
+export function relayed({ upstream, url, index, isProxied }: CacheTarget, headers: RequestHeaders): RelayedRequest {
+  return { upstream: upstream.url.href, url: url.href, index: index?.href, isProxied, headers }
+}
+
+/** The target of a member's request, under the rules for a seed's own clients. Errors: cache-refused. */
+export function targetOf(request: RelayedRequest, upstream: Upstream, method: string): CacheTarget {
+  const [url, index] = [new URL(request.url), request.index === undefined ? undefined : new URL(request.index)]
+  // The links of an index are read at the seed, but go to no client.
+  const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) })
+  requireDownload(method, target)
+  return target
+}
 
 /** The next bytes of a body. */
 export type BodyPart = Inferred<typeof bodyPart>

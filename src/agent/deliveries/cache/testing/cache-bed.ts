@@ -12,6 +12,7 @@ import { FakeCluster } from '../../contents/testing/fake-cluster.ts'
 import { FakeSupply } from '../../contents/testing/fake-supply.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import { UnrulyServer } from '../../../transfer/sources/testing/unruly-server.ts'
+import type { TrustParts } from '../outages/answer-trust.ts'
 import { startReplicas } from '../outages/start-replicas.ts'
 import { startCache } from '../start-cache.ts'
 
@@ -58,6 +59,7 @@ export interface CacheCluster {
   readonly nodes: FakeCluster
   readonly clock: ManualClock
   readonly supplies: FakeSupply[]
+  readonly isSecured: boolean
 }
 
 export interface MemberOptions {
@@ -74,14 +76,14 @@ export interface MemberOptions {
 
 export const STALE_MS = 3_600_000
 
-export async function clusterFor(t: TestContext): Promise<CacheCluster> {
+export async function clusterFor(t: TestContext, isSecured: boolean = false): Promise<CacheCluster> {
   const directory = await mkdtemp(join(tmpdir(), 'polycast-cache-'))
   const nodes = new FakeCluster(directory)
   t.after(() => {
     nodes.end()
     return rm(directory, { recursive: true, force: true, maxRetries: 5 })
   })
-  return { nodes, clock: new ManualClock(1_700_000_000_000), supplies: [] }
+  return { nodes, clock: new ManualClock(1_700_000_000_000), supplies: [], isSecured }
 }
 
 export async function serverFor(t: TestContext): Promise<UnrulyServer> {
@@ -104,8 +106,9 @@ export async function cacheFor(
     maxTellingMembers,
   }: MemberOptions = {},
 ): Promise<CacheBed> {
-  const { nodes, clock, supplies } = cluster ?? (await clusterFor(t))
+  const { nodes, clock, supplies, isSecured } = cluster ?? (await clusterFor(t))
   const node = await nodes.start(name, name.startsWith('seed') ? { role: 'seed' } : {})
+  if (isSecured && name.startsWith('seed')) nodes.seedRoles.add(name)
   const calls = new Calls(node, node.membership, () => clock.now())
   const [supply, logCodes] = [new FakeSupply(), [] as string[]]
   supply.others = supplies
@@ -118,8 +121,14 @@ export async function cacheFor(
   const keep = (fields: object): void => void ('logCode' in fields && logCodes.push(String(fields.logCode)))
   const log = { debug: keep, info: keep, warn: keep, error: keep }
   const shared = { calls, clock, log, staleMs, freeBytes: async () => disk.freeBytes }
+  const trust: TrustParts = {
+    sign: (text) => Buffer.from(`${nodes.seedRoles.has(name)} ${text}`),
+    isSignedBySeed: async (text, proof) => String(proof) === `true ${text}`,
+    readAgain: (...asked) => cache.readAgain(...asked),
+  }
   const replicas = startReplicas({
     ...shared,
+    trust: isSecured ? trust : undefined,
     maxTellingMembers,
     dataDirectory: node.disk.directory,
     freeBytes: async () => disk.freeForAnswers,
