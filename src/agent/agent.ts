@@ -28,6 +28,7 @@ import { isSeedBy } from './cluster/membership/member.ts'
 import { LazyMetrics } from './base/monitoring/lazy-metrics.ts'
 import { PROTOCOL } from './cluster/membership/protocol.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
+import { migrate } from './operations/migrations/migrate.ts'
 import { OwnDirectory } from './operations/startup/own-directory.ts'
 import { markStopping, untilLastAgentStopped } from './operations/startup/stopping-agent.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
@@ -219,8 +220,11 @@ class RunningAgent implements Agent {
     // A timetable may have reached its next entry while the data plane started.
     if (LIMITS.some((name) => typeof config[name] !== 'number')) await this.#setLimits(config)
     onAbort(context.closing, () => this.#stopTimetables?.())
-    // The owner is recorded to recognise copied orders and tags, and a temporary agent leaves none.
-    if (temporary === undefined) await directory.take()
+    // The data plane has locked the directory. A temporary agent finds no state there, and leaves no orders or tags.
+    if (temporary === undefined) {
+      await migrate(config.dataDirectory)
+      await directory.take()
+    }
     await prepareApiToken(context)
     const access = material && (await openAccess(context, material))
     const applyTags = (): Promise<void> => this.#setLimits(context.config)

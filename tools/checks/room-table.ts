@@ -40,7 +40,7 @@ export const WINGS: Readonly<Record<string, { readonly about: string; readonly r
   live: { about: 'topics and streams', rooms: 'chains topics streams loading' },
   operations: {
     about: 'configuring, starting, observing and backing up an agent',
-    rooms: 'config doctor board why startup backup setup support',
+    rooms: 'config doctor board why startup migrations backup setup support',
   },
   api: { about: 'the HTTP API', rooms: 'http' },
 }
@@ -311,10 +311,11 @@ export const ROOMS: readonly Room[] = [
     "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager, an upgraded program",
     'monitoring membership store upgrades orders config',
   ),
+  agentRoom('migrations', 'the numbered steps that bring the data directory of an earlier release up to date', 'certificates orders'),
   agentRoom(
     'backup',
     '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/cluster.md#back-up)',
-    'certificates store data-plane records orders catalog trust chains startup tar',
+    'certificates store data-plane records orders catalog trust chains startup migrations tar',
   ),
   agentRoom(
     'http',

@@ -150,7 +150,6 @@ async function bring(
         context.note(`polycast: ${printable(notice)}\n`)
       lastNotice = notice ?? lastNotice
       if (!context.isJson) yielding.take(event.yielding)
-      // An older agent does not name the arriving content, and has no notices.
       const id = event.arrivingId ?? (notice === undefined && CONTENT_ID.test(order.source) ? order.source : undefined)
       if (id !== undefined) follow?.(id)
       // Progress would mix with a content that is written to the terminal.

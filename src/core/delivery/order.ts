@@ -7,8 +7,8 @@ export interface Order {
   timeoutMs: number
   /** The time of the order, by the wall clock. */
   createdAt: number
-  /** The steady time at which the order was given. Earlier versions did not record it. */
-  givenAt?: number
+  /** The steady time at which the order was given. */
+  givenAt: number
   /** Set until the source has answered. */
   opening?: object
   /** Raised with each new ticket, so that members can tell a new one from a repeated one. */
@@ -26,7 +26,7 @@ export interface Order {
   returnsTo?: string
   /** The order's position among all orders, and in the history of its destination. */
   rank?: number
-  /** The rank is from an `OrderClock`. Older agents rank only releases, and by their wall clocks. */
+  /** The rank is from an `OrderClock`. A stored order may have none, or one by a wall clock. */
   isRanked?: true
   rollout?: Rollout
   /** The order waits for every absent member, even one that is long gone, and excuses none. */
@@ -128,14 +128,6 @@ export function applyChange(order: Order, change: OrderChange): void {
       order.standing = 'through'
       if (change.hasStoodWell === true) order.hasStoodWell = true
   }
-}
-
-/**
- * The steady time at which an order was given. Orders of earlier versions have only a wall-clock time. That is used instead, because the
- * steady time started from the wall clock.
- */
-export function givenAtOf({ givenAt, createdAt }: Pick<Order, 'givenAt' | 'createdAt'>): number {
-  return givenAt ?? createdAt
 }
 
 /** Whether an order's timeout can still end it. */

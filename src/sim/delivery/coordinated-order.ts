@@ -3,7 +3,7 @@ import type { Answer, Call, CallResult, CoordinatorInput, CoordinatorOutput } fr
 import { Coordinator } from '../../core/delivery/coordinator/coordinator.ts'
 import { toldLead } from '../../core/delivery/lead.ts'
 import type { Job, Result } from '../../core/delivery/leadership/leadership-types.ts'
-import { givenAtOf, rankOf } from '../../core/delivery/order.ts'
+import { rankOf } from '../../core/delivery/order.ts'
 import type { WorldChecks } from './delivery-checks.ts'
 import { contentOf, failureOf, goesBackAlone, GRACE_MS, placeOf } from './delivery-model.ts'
 import type { MemberAnswer, MemberCall, SimLife, SimOrder } from './delivery-model.ts'
@@ -134,7 +134,7 @@ export class CoordinatedOrder {
     const { order } = this
     const { id, attempt, steps, timeoutMs, lead, standing } = order
     if (ledger.orders.get(id) !== order && order.ended !== undefined) return this.handle({ type: 'close' })
-    const ageMs = life.cluster.now - givenAtOf(order)
+    const ageMs = life.cluster.now - order.givenAt
     const params: MemberCall = {
       ...{ method: call.method, from: life.name, id, attempt, ...toldLead(order) },
       order: { series: lead!.series, number: lead!.number, ageMs },

@@ -86,7 +86,7 @@ export class DeliveryWorld<Checks extends WorldChecks = DeliveryChecks> {
     const names = this.names.filter((name) => this.checks.selects(kind, name) && agent?.sending.life.status(name) !== 'unknown')
     if (agent === undefined || names.length === 0) return
     const members = Object.fromEntries(names.map((name) => [name, null]))
-    const order = { id, timeoutMs: 0, createdAt: this.cluster.now, attempt: 0, members, ...kind }
+    const order = { id, timeoutMs: 0, createdAt: this.cluster.now, givenAt: this.cluster.now, attempt: 0, members, ...kind }
     if (this.hasOldOrigins) return agent.sending.give(order)
     const asked = this.wallErrorsMs.size === 0 ? [] : agent.replicas.nodes()
     agent.ranking.give(asked, (rank) => agent.sending.give({ ...order, rank, isRanked: true }))

@@ -8,14 +8,15 @@ import { after } from 'node:test'
 const VERSION_0_1 = 'fa99943'
 const VERSION_0_2 = '4762cadf'
 export const VERSION_0_6 = '9d5d2aee'
-/** The commit of each release before the last one. Two builds call themselves 0.2.0. */
-export const EARLIER_RELEASES: Readonly<Record<string, string>> = {
+/** The commit of each release. Two builds call themselves 0.2.0. */
+export const RELEASES: Readonly<Record<string, string>> = {
   '0.1.0': VERSION_0_1,
   '0.2.0-first': VERSION_0_2,
   '0.2.0': '80253fad',
   '0.3.0': 'c1785888',
   '0.4.0': '38dd63f0',
   '0.5.0': 'ffe55930',
+  '0.6.0': VERSION_0_6,
 }
 const ROOT = path.join(import.meta.dirname, '../../../..')
 

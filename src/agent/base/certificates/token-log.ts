@@ -1,6 +1,6 @@
 /**
  * The file `tokens` holds the tokens that were made while no agent ran, one JSON line each. The agent moves them into its records when it
- * starts (tokens.ts). Files from earlier versions also hold uses and removals. Secrets are stored only as hashes.
+ * starts (tokens.ts). Secrets are stored only as hashes.
  */
 import { createHash } from 'node:crypto'
 import type { MemberLimits } from '../rights/member-limits.ts'
@@ -44,10 +44,13 @@ export interface ListedToken extends MadeToken {
   readonly lastUsedOn?: string
 }
 
-type Entry =
-  | { readonly made: MadeToken; readonly hash?: string | undefined }
-  | { readonly used: string; readonly by: string }
-  | { readonly removed: string }
+/** A line of the file. */
+export interface TokenEntry {
+  readonly made: MadeToken
+  readonly hash?: string | undefined
+  /** The machines that have joined with it already. */
+  readonly usedBy?: readonly string[]
+}
 
 export class TokenLog {
   readonly #files: TrustFiles
@@ -58,24 +61,16 @@ export class TokenLog {
 
   /** Appends a token. A join token comes with the hash of its secret. */
   async add(made: MadeToken, hash?: string): Promise<void> {
-    await this.#files.add('tokens', [JSON.stringify({ made, hash } satisfies Entry)])
+    await this.#files.add('tokens', [JSON.stringify({ made, hash } satisfies TokenEntry)])
   }
 
   async clear(): Promise<void> {
     await this.#files.write('tokens', '')
   }
 
-  /** Returns the tokens that have not been removed. */
   async read(): Promise<{ readonly token: ListedToken; readonly hash: string | undefined }[]> {
-    const tokens = new Map<string, { token: ListedToken & { usedBy: string[] }; hash: string | undefined }>()
-    for (const line of (await this.#files.read('tokens')).split('\n')) {
-      const entry = entryOf(line)
-      if (entry === undefined) continue
-      if ('made' in entry) tokens.set(entry.made.id, { token: { ...entry.made, usedBy: [] }, hash: entry.hash })
-      else if ('used' in entry) tokens.get(entry.used)?.token.usedBy.push(entry.by)
-      else tokens.delete(entry.removed)
-    }
-    return [...tokens.values()]
+    const entries = entriesIn(await this.#files.read('tokens'))
+    return entries.flatMap(({ made, hash, usedBy = [] }) => (made === undefined ? [] : { token: { ...made, usedBy }, hash }))
   }
 }
 
@@ -84,11 +79,13 @@ export function hashOfSecret(secret: string): string {
   return createHash('sha256').update(secret).digest('hex')
 }
 
-/** Returns undefined for a line that a crash has truncated. */
-function entryOf(line: string): Entry | undefined {
-  try {
-    return JSON.parse(line) as Entry
-  } catch {
-    return undefined
-  }
+/** The lines of the file, parsed. */
+export function entriesIn(text: string): Partial<TokenEntry>[] {
+  return text.split('\n').flatMap((line) => {
+    try {
+      return JSON.parse(line) as Partial<TokenEntry>
+    } catch {
+      return [] // A crash has truncated the line.
+    }
+  })
 }

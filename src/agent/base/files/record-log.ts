@@ -33,8 +33,8 @@ const NO_BYTES: Buffer = Buffer.alloc(0)
 export const damagedLogs: Listeners<string> = new Listeners()
 
 export interface LogOptions {
-  /** Lets the replay skip a record without parsing it. */
-  readonly isNeeded?: (text: Buffer) => boolean
+  /** Makes a record of its JSON text. The replay skips it if the result is undefined. */
+  readonly parse?: ((text: Buffer) => unknown) | undefined
   /** The log keeps a mark, which shows the loss of its last records. This is for an owner that must not act on an earlier state. */
   readonly isMarked?: boolean
 }
@@ -92,9 +92,10 @@ export class RecordLog {
    * Opens or creates the log, hands over each record in order, and cuts off a torn tail. A damaged log can be written only after
    * `keepShort`. Errors: data-dir-unusable, no-space.
    */
-  static open(path: string, onRecord: (record: unknown) => void, { isNeeded, isMarked }: LogOptions = {}): Promise<RecordLog> {
+  static open(path: string, onRecord: (record: unknown) => void, { parse, isMarked }: LogOptions = {}): Promise<RecordLog> {
     const onText = (text: Buffer): void => {
-      if (isNeeded?.(text) !== false) onRecord(JSON.parse(text.toString('utf8')))
+      const record: unknown = parse === undefined ? JSON.parse(text.toString('utf8')) : parse(text)
+      if (record !== undefined) onRecord(record)
     }
     return RecordLog.#open(path, LOG_FRAMING, (file) => replayAll(file, onText), isMarked === true ? new SyncedMark(path) : undefined)
   }

@@ -168,8 +168,8 @@ export class Inventory {
     const replicas = records.replicas.all()
     if (this.isHere) return new Map([...records.subjects('inventory')].map((subject) => [nameOf(subject), entryOf(records.held(subject))]))
     const { subjects, from } = await records.list('inventory', shown)
-    if (!replicas.some(({ name }) => from.includes(name) && calls.supports(name, 'inventory')))
-      throw fail('member-unreachable', { address: 'the seeds', reason: 'none that keeps the inventory answers; that needs 0.5.0 or later' })
+    if (!replicas.some(({ name }) => from.includes(name) && calls.isAgent(name)))
+      throw fail('member-unreachable', { address: 'the seeds', reason: 'none that keeps the inventory answers' })
     return new Map([...subjects].map(([subject, found]) => [nameOf(subject), this.#note(nameOf(subject), entryOf(found))]))
   }
 

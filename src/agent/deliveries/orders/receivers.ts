@@ -9,7 +9,7 @@ import type { DeliveryEvent, DeliveryInfo, DeliveryMember, Receipt, RolloutInfo 
 import type { OrderRecord, ShownOrder } from './ledger/ledger-records.ts'
 
 /** The fields of an order that its receipts and its state depend on. */
-export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'givenAt' | 'totalBytes'>
+export type ReceivedOrder = Pick<OrderRecord, 'members' | 'ended' | 'createdAt' | 'totalBytes'>
 
 /** The state of a delivery that has ended, or of one that runs. */
 export function stateOf(order: ReceivedOrder): Exclude<DeliveryInfo['state'], 'paused' | 'standing'> {

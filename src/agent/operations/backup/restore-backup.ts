@@ -13,6 +13,7 @@ import { syncDirectory } from '../../../outputs/disk/directory.ts'
 import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
 import { errnoOf, fromErrno } from '../../base/errno.ts'
 import { fail } from '../../base/errors.ts'
+import { migrate } from '../migrations/migrate.ts'
 import { isFromOtherMachine, markAsCopy } from '../startup/copied-directory.ts'
 import { RESTORING } from '../startup/restore-mark.ts'
 import { replaceFile, writeFully } from '../../transfer/store/disk/files.ts'
@@ -76,6 +77,7 @@ async function restoreLocked(order: RestoreOrder): Promise<Restored> {
     try {
       await mkdir(staging, { mode: 0o700 })
       const head = await readBackup(source, (file) => unpackFile(staging, file, order))
+      await migrate(staging)
       const caughtUp = await catchUp(staging, order)
       const dropped = await dropOutdated(staging, head.createdAt)
       // A backup from another machine is meant to replace that machine. It is marked as a known copy, so that `polycast up` need not ask.

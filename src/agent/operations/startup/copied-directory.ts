@@ -123,7 +123,7 @@ export async function endCopiedOrders(ledgerPath: string, original: string): Pro
         durationMs: 0,
         at,
       } as const
-      if (receipt === undefined) await ledger.record({ t: 'inbound-receipt', id, receipt: failed })
+      if (receipt === undefined) await ledger.record({ t: 'inbound-receipt', id, receipt: failed, endedAt: at })
       await ledger.record({ t: 'inbound-acknowledged', id })
     }
     await ledger.sync()

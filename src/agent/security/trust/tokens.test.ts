@@ -149,14 +149,13 @@ test('the tokens that a machine has used, or that were made for it, are removed 
   assert.deepEqual(await seeds.uses('s2'), { other: ['c'] })
 })
 
-test('the log of an earlier version is taken over with its uses, removals and names', async (t) => {
+test('the log is taken over with its uses and names', async (t) => {
   const seeds = await Seeds.open(t, 1)
   const { files } = seeds.issuer('s1')
   const entries = [
-    ...['two', 'gone'].map((id) => ({ made: made(id, { uses: 2 }), hash: id })),
+    { made: made('two', { uses: 2 }), hash: 'two', usedBy: ['a'] },
     { made: made('order', { role: 'deliver', name: 'ci', serial: 'ab' }) },
     { used: 'two', by: 'a' },
-    { removed: 'gone' },
   ]
   await files.add('tokens', [...entries.map((entry) => JSON.stringify(entry)), '{"made":{"id":"cut'])
   await seeds.issuer('s1').noteNames(['a'])

@@ -27,6 +27,7 @@ class Harness {
       id: 'd',
       timeoutMs: 0,
       createdAt: 0,
+      givenAt: 0,
       attempt: 0,
       members: Object.fromEntries(names.map((name) => [name, null])),
       ...order,

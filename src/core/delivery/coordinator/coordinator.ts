@@ -8,7 +8,7 @@
  * After a restart or a failover a new machine resumes from the order in the ledger. An input about one member costs the same however many
  * members there are, apart from a logarithm. Only the start, the end, a new ticket and a new batch touch each member that they concern.
  */
-import { givenAtOf, hasTimeout } from '../order.ts'
+import { hasTimeout } from '../order.ts'
 import { shortfallOf, wasTooLate } from '../receipt.ts'
 import type { Failure, MemberReceipt } from '../receipt.ts'
 import { CoordinatorContext } from './coordinator-context.ts'
@@ -140,7 +140,7 @@ export class Coordinator<Request> {
 
   get #timeoutAt(): number {
     const { order } = this.#context.options
-    return hasTimeout(order) ? givenAtOf(order) + order.timeoutMs : Infinity
+    return hasTimeout(order) ? order.givenAt + order.timeoutMs : Infinity
   }
 
   #handleUnended({ is, run }: Unended<Request>, input: Exclude<CoordinatorInput<Request>, ReceiverRequest>): void {
@@ -248,12 +248,11 @@ export class Coordinator<Request> {
       return { state: 'recorded' }
     }
     // The failed receipt may be that of an earlier try, which has crossed with the offer of this one.
-    if (status === 'failed' && this.#run?.policy.isThrough === true)
-      return { state: 'standing', ageMs: Math.max(0, now - givenAtOf(order)) }
+    if (status === 'failed' && this.#run?.policy.isThrough === true) return { state: 'standing', ageMs: Math.max(0, now - order.givenAt) }
     if (status === 'failed' || (phase.is !== 'running' && status !== 'done')) return { state: 'over', error: whyOver(options, member) }
     if (request.type === 'ready' && this.#run?.ready(recipient!, request) !== true) return { state: 'waiting' }
     const isFirst = request.type === 'ready' && this.#run?.policy.isFirstDue === true
-    return { state: 'standing', ageMs: Math.max(0, now - givenAtOf(order)), ...(isFirst && { isFirst }) }
+    return { state: 'standing', ageMs: Math.max(0, now - order.givenAt), ...(isFirst && { isFirst }) }
   }
 
   /** Makes the changes of phase that follow from the state. */
@@ -344,7 +343,7 @@ export class Coordinator<Request> {
     this.#context.record({
       t: 'order-ended',
       // The end is computed from the start, so that their difference is the duration even if the clock was set.
-      at: order.createdAt + Math.max(0, now - givenAtOf(order)),
+      at: order.createdAt + Math.max(0, now - order.givenAt),
       isCancelled,
       sentBytes: supply.sentBytes(),
       ...(error === undefined ? {} : { error }),

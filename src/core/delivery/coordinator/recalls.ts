@@ -3,7 +3,6 @@
  * told when it is live, also after a restart of this node. docs/specs/03-deliveries.md §5.
  */
 import { backoffMs } from '../../lib/backoff.ts'
-import { givenAtOf } from '../order.ts'
 import type { Failure } from '../receipt.ts'
 import type { CoordinatorContext } from './coordinator-context.ts'
 import type { Call, CallResult, CoordinatorOptions } from './coordinator-types.ts'
@@ -26,7 +25,7 @@ export class Recalls<Request> {
     const { order } = context.options
     this.#context = context
     for (const name of untold) this.#untold.set(name, { isCalling: false, failures: 0 })
-    this.#expiresAt = order.timeoutMs === 0 ? Infinity : givenAtOf(order) + order.timeoutMs + DEADLINE_MARGIN_MS
+    this.#expiresAt = order.timeoutMs === 0 ? Infinity : order.givenAt + order.timeoutMs + DEADLINE_MARGIN_MS
   }
 
   get untold(): string[] {

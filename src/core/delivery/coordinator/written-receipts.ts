@@ -1,6 +1,5 @@
 /** The receipts that the coordinator writes for members that cannot write their own. */
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
-import { givenAtOf } from '../order.ts'
 import { hungDiskText, OFF_REASONS, type Failure, type MemberReceipt } from '../receipt.ts'
 import type { CoordinatorOptions } from './coordinator-types.ts'
 import type { Recipient } from './roster.ts'
@@ -17,7 +16,7 @@ export function failedReceipt({ options: { order, clockAt }, now }: Moment, { na
     totalBytes: order.totalBytes ?? 0,
     receivedBytes: haveBytes,
     reusedBytes: 0,
-    durationMs: Math.max(0, now - givenAtOf(order)),
+    durationMs: Math.max(0, now - order.givenAt),
     at: clockAt(now),
   }
 }

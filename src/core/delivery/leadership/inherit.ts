@@ -1,5 +1,5 @@
 /** Merges the replica of an order with its new coordinator's own knowledge. `own` is the order as that node had it in an earlier term. */
-import { givenAtOf, hasTimeout, rankOf } from '../order.ts'
+import { hasTimeout, rankOf } from '../order.ts'
 import type { OrderEnd } from '../order.ts'
 import { isAbsent, isHelpedByTicket } from '../receipt.ts'
 import type { MemberReceipt } from '../receipt.ts'
@@ -24,7 +24,7 @@ export function inherit(replica: Led, own: ReplicatedOrder | undefined, now: num
   // A receiver that has failed begins again only with a higher attempt, and the last coordinator may have raised it without a write.
   const attempt = replica.attempt + (again.length > 0 ? 2 : 0)
   // The copy of an older standby lacks the rank.
-  const order: Led = { ...rest, ...(isOrigin ? { givenAt: givenAtOf(own) } : {}), ...rankOf(own), members, attempt }
+  const order: Led = { ...rest, ...(isOrigin ? { givenAt: own.givenAt } : {}), ...rankOf(own), members, attempt }
   const end = again.length > 0 ? undefined : (ended ?? (own?.ended?.isCancelled === true ? own.ended : undefined))
   if (end === undefined) return order
   // A cancel that this node took while it was cut off has still to reach the members.
@@ -48,7 +48,7 @@ function doneOnlyIn({ members }: ReplicatedOrder, replica: ReplicatedOrder): str
  * way to them. Or it ended the order without knowing them, because they joined under the origin while that was cut off.
  */
 function reopened(own: ReplicatedOrder, replica: ReplicatedOrder, now: number): string[] {
-  const isLate = hasTimeout(own) && now >= givenAtOf(own) + own.timeoutMs
+  const isLate = hasTimeout(own) && now >= own.givenAt + own.timeoutMs
   if (own.ended !== undefined || isLate || (replica.ended !== undefined && (replica.ended.isCancelled || replica.rollout !== undefined)))
     return []
   const isUnserved = (receipt: MemberReceipt | null): boolean =>

@@ -12,7 +12,7 @@ const CANCELLED = { at: 1, isCancelled: true, sentBytes: 0 }
 
 function orderAt(driver: string, term: number, more: Partial<Led> = {}): Led {
   const lead = { origin: 'a', series: 's', number: 0, driver, term, voters: VOTERS }
-  return { id: 'd', timeoutMs: 0, createdAt: 0, attempt: 0, members: { web: null }, lead, ...more }
+  return { id: 'd', timeoutMs: 0, createdAt: 0, givenAt: 0, attempt: 0, members: { web: null }, lead, ...more }
 }
 
 /** The node b, which holds a replica of an order. The origin a is dead. */

@@ -7,7 +7,6 @@
  */
 import { backoffMs } from '../../lib/backoff.ts'
 import type { Lead } from '../lead.ts'
-import { givenAtOf } from '../order.ts'
 import type { EtcdEntry, Led, ReplicatedOrder, Result } from './leadership-types.ts'
 import { DONE, moved, resultOf } from './procedure.ts'
 import type { Context, Due, Step } from './procedure.ts'
@@ -32,7 +31,7 @@ const NOT_WRITTEN: Result = { type: 'written', by: [] }
 
 export function beginLeading(context: Context, order: ReplicatedOrder): Next {
   const { self, series } = context
-  const lead: Lead = { origin: self, series, number: givenAtOf(order), driver: self, term: 1, voters: chooseVoters(context, order) }
+  const lead: Lead = { origin: self, series, number: order.givenAt, driver: self, term: 1, voters: chooseVoters(context, order) }
   const { rollout } = order
   if (rollout === undefined || !context.hasEtcd) return { type: 'led', lead }
   // The swap replaces any value: an order with the same id may have ended while etcd was down, and left its key.

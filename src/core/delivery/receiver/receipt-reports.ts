@@ -46,8 +46,7 @@ export class ReceiptReports<Terms, Receipt> {
     for (const [id, { call }] of this.#reports) {
       if (call === undefined || call.dueAt > now) continue
       const record = options.ledger.inbounds.get(id)
-      if (record?.receipt === undefined || record.isAcknowledged || now - (record.endedAt ?? record.receivedAt) > GIVE_UP_MS)
-        this.#reports.delete(id)
+      if (record?.receipt === undefined || record.isAcknowledged || now - record.endedAt! > GIVE_UP_MS) this.#reports.delete(id)
       else call.send(coordinatorOf(record), { method: 'receipt', params: { id, attempt: record.attempt, receipt: record.receipt } })
     }
   }

@@ -17,7 +17,7 @@ export type Inbound<Terms, Receipt> = Terms & {
   /** The coordinator, if there has been a failover. */
   driver?: Followed
   attempt: number
-  /** The sender's number of the order; earlier versions have none. */
+  /** The sender's number of the order. */
   order?: { series: string; number: number }
   /** When the order was given, if the sender told its age. */
   givenAt?: number
@@ -31,7 +31,7 @@ export type Inbound<Terms, Receipt> = Terms & {
   /** Its files are being put into place: a restart finishes that. */
   isPlacing?: true
   receipt?: Receipt
-  /** The time of the receipt. Earlier versions left it out. */
+  /** The time of the receipt, if there is one. */
   endedAt?: number
   /** The coordinator knows the receipt. */
   isAcknowledged: boolean
@@ -41,7 +41,7 @@ export type ReceiverEntry<Terms, Receipt> =
   | { t: 'inbound'; inbound: Inbound<Terms, Receipt> }
   | { t: 'inbound-driver'; id: string; driver: Followed }
   | { t: 'inbound-placing'; id: string }
-  | { t: 'inbound-receipt'; id: string; receipt: Receipt; endedAt?: number; isCorrection?: true }
+  | { t: 'inbound-receipt'; id: string; receipt: Receipt; endedAt: number; isCorrection?: true }
   | { t: 'inbound-acknowledged'; id: string }
   | { t: 'written'; written: WrittenRecord }
 
@@ -75,7 +75,7 @@ export class ReceiverLedger<Terms, Receipt> {
       case 'inbound-receipt':
         inbound.receipt = entry.receipt
         if (entry.isCorrection === true) inbound.isAcknowledged = false
-        if (entry.endedAt !== undefined) inbound.endedAt = entry.endedAt
+        inbound.endedAt = entry.endedAt
         return
       case 'inbound-acknowledged':
         // The entry with the receipt was lost, as on a full disk. The order is over, and would count as running for good.

@@ -15,7 +15,7 @@ test('the copy of an order for S3 cannot be read again by a standby, whose store
 
 test('a replica that has the order and only the later receipts knows how many members it lacks', () => {
   const order = {
-    ...{ id: 'x', source: { kind: 'path', path: '/x' }, name: 'x', selector: 'all', dest: '', timeoutMs: 0, createdAt: 0 },
+    ...{ id: 'x', source: { kind: 'path', path: '/x' }, name: 'x', selector: 'all', dest: '', timeoutMs: 0, createdAt: 0, givenAt: 0 },
     ...{ ticket: { swarmId: 'ab'.repeat(32), trackers: ['127.0.0.1:1'], name: 'x' }, isTracker: true, attempt: 0 },
     lead: { origin: 'a', series: 's', number: 1, driver: 'a', term: 1, voters: ['a'] },
     members: { b: null, c: null, d: null },

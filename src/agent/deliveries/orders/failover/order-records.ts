@@ -16,7 +16,6 @@ import { OWNER_KEY } from '../../../cluster/records/record-kinds.ts'
 import { valueOf } from '../../../cluster/records/record.ts'
 import type { Subject } from '../../../cluster/records/record.ts'
 import type { Change } from '../../../cluster/records/records.ts'
-import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import { copiedOrder, rollout } from '../ledger/order-fields.ts'
 import { readingNeeds, withNeeds } from '../order-needs.ts'
@@ -46,7 +45,7 @@ export function idOf(subject: string): string | undefined {
 /** The records of the order itself. `now` is this node's steady time. */
 export function orderChanges(order: LedOrder, now: number): Change[] {
   const { members, givenAt: _givenAt, warnings = [], ...rest } = order
-  const ageMs = Math.max(0, now - givenAtOf(order))
+  const ageMs = Math.max(0, now - order.givenAt)
   const value = { ...rest, warnings: warnings.slice(0, MAX_WARNINGS), ageMs, memberCount: Object.keys(members).length }
   return [{ key: ORDER_KEY, value: withNeeds(value), isPinned: order.ended === undefined }]
 }

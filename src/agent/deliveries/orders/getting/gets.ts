@@ -150,9 +150,8 @@ export class Gets {
   }
 }
 
-function whyNotResumed({ source, output, isAttended }: GetRecord): PolycastError | undefined {
-  // Earlier versions did not record whether a client waits. Their gets with an output are not resumed, since the client may have given up.
-  if (isAttended ?? output !== undefined) return fail('shutting-down', {})
+function whyNotResumed({ source, isAttended }: GetRecord): PolycastError | undefined {
+  if (isAttended) return fail('shutting-down', {})
   if (source.kind !== 'url' || !source.hasHeaders) return undefined
   return fail('cancelled', { reason: 'the agent was restarted, and the headers and the query of the source are never written to its disk' })
 }

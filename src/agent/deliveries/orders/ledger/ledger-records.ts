@@ -18,10 +18,10 @@ import type { copiedOrder } from './order-fields.ts'
 
 /** A delivery that was ordered on this node, or that it has inherited. */
 export interface OrderRecord extends Omit<z.output<typeof copiedOrder>, 'lead' | 'ageMs'> {
-  /** Absent if the order has no copies: it is a dry run, or an earlier version took it. */
+  /** Absent if the order has no copies: it is a dry run, or a release without failover took it. */
   lead?: Lead
-  /** The steady time (steady-time.ts) at which it was given; earlier versions left it out. */
-  givenAt?: number
+  /** The steady time (steady-time.ts) at which it was given. */
+  givenAt: number
   /** The attempt whose ticket names an earlier coordinator as tracker. That coordinator is gone or has lost the content. */
   orphanedAttempt?: number
   /** Name to receipt; null as long as there is none. */
@@ -32,7 +32,7 @@ export interface OrderRecord extends Omit<z.output<typeof copiedOrder>, 'lead' |
 export type OpenedTerms = Pick<OrderRecord, 'name' | 'placing' | 'signed' | 'replaces'>
 
 /** The part of an order from which it is shown. */
-export type ShownOrder = Omit<OrderRecord, 'ticket' | 'isTracker' | 'attempt'>
+export type ShownOrder = Omit<OrderRecord, 'ticket' | 'isTracker' | 'attempt' | 'givenAt'>
 
 /** A delivery that this node receives. */
 export type InboundRecord = Inbound<InboundTerms, Receipt>
@@ -59,10 +59,10 @@ export interface GetRecord {
   isFresh: boolean
   mayBeStale?: boolean
   allow?: readonly string[]
-  /** For a get with an output. Earlier versions left this out. */
+  /** For a get with an output. Version 0.6.0 leaves this out. */
   modes?: SourceModes
-  /** Whether a client is waiting for the get, in which case a restart ends it. Earlier versions left this out. */
-  isAttended?: boolean
+  /** Whether a client is waiting for the get, in which case a restart ends it. */
+  isAttended: boolean
   createdAt: number
   ended?: { at: number; isCancelled: boolean; result?: GetResult; error?: ErrorBody }
 }

@@ -29,6 +29,7 @@ function order(id: string): OrderRecord {
     createDirectories: false,
     timeoutMs: 0,
     createdAt: 1,
+    givenAt: 1,
     ticket: TICKET,
     isTracker: true,
     attempt: 0,
@@ -41,7 +42,7 @@ function receipt(member: string, status: Receipt['status'] = 'done'): Receipt {
 }
 
 function get(id: string): GetRecord {
-  return { id, source: { kind: 'id', id: ID }, isFresh: false, createdAt: 1 }
+  return { id, source: { kind: 'id', id: ID }, isFresh: false, isAttended: false, createdAt: 1 }
 }
 
 test('records survive a restart', async (t) => {

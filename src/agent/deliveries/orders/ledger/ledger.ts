@@ -6,29 +6,23 @@
  * state when it has grown much larger. The contents themselves are in the store. The headers of a source are never recorded.
  */
 import { randomBytes } from 'node:crypto'
-import { stat } from 'node:fs/promises'
 import { affordable } from '../../../base/process-limits.ts'
 import type { OrderRecord, InboundRecord, InboundTerms, GetRecord, LedgerRecord, LedgerLimits } from './ledger-records.ts'
-import { LedgerState, recordsOf, UNTOLD_FACTOR } from './ledger-state.ts'
+import { LedgerState, recordsOf } from './ledger-state.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { KnownContents, KnownName } from '../../contents/known-contents.ts'
 import { unlessNoSpace } from '../../../base/errno.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
-import { RecordLog } from '../../../base/files/record-log.ts'
+import { RecordLog, type LogOptions } from '../../../base/files/record-log.ts'
 import type { TimeMark } from '../../../base/time/steady-time.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { ReceiverEntry, ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 
 const NOBODY: ReadonlySet<string> = new Set()
 /** A full table of names takes tens of megabytes, so its limit shrinks with the memory. It stays well above that of contents. */
-const DEFAULT_LIMITS: LedgerLimits = { names: affordable(100_000), ended: 500 }
+export const DEFAULT_LIMITS: LedgerLimits = { names: affordable(100_000), ended: 500 }
 /** The log is rewritten at start when it is longer than this. */
 const COMPACT_BYTES = 1024 * 1024
-/** A log of this length is scanned by `findForgotten` before it is replayed. */
-const LONG_BYTES = 256 * 1024 * 1024
-const ORDER_ENDED = '{"t":"order-ended"'
-/** An id has 128 characters at the most. */
-const MAX_ORDER_HEAD = 180
 
 /** The ledger of one data directory, opened by `Ledger.open`. */
 export class Ledger implements KnownContents {
@@ -42,11 +36,9 @@ export class Ledger implements KnownContents {
   }
 
   /** Opens or creates the ledger at a path. Errors: data-dir-unusable, no-space. */
-  static async open(path: string, limits: LedgerLimits = DEFAULT_LIMITS): Promise<Ledger> {
+  static async open(path: string, limits: LedgerLimits = DEFAULT_LIMITS, parse?: LogOptions['parse']): Promise<Ledger> {
     const state = new LedgerState(limits)
-    const forgotten = await findForgotten(path, limits)
-    const isNeeded = (text: Buffer): boolean => forgotten.size === 0 || !forgotten.has(orderIn(text) ?? '')
-    const log = await RecordLog.open(path, (record) => state.apply(record as LedgerRecord), { isNeeded, isMarked: true })
+    const log = await RecordLog.open(path, (record) => state.apply(record as LedgerRecord), { parse, isMarked: true })
     if (log.bytes > COMPACT_BYTES && log.flaw !== 'damaged') await log.rewrite(state.records())
     log.keepShort(() => state.records())
     log.keepUnwritten()
@@ -54,6 +46,12 @@ export class Ledger implements KnownContents {
     if (log.flaw === 'damaged') await ledger.dropOpenWork(`${path} is damaged, so it may have ended already`).catch(unlessNoSpace)
     if (ledger.series === '') await ledger.record({ t: 'series', id: randomBytes(8).toString('hex') })
     return ledger
+  }
+
+  /** Replaces a ledger atomically by the records that `parse` makes of its own. Errors: data-dir-unusable, no-space. */
+  static async convert(path: string, parse: LogOptions['parse']): Promise<void> {
+    const ledger = await Ledger.open(path, DEFAULT_LIMITS, parse)
+    await ledger.#log.rewrite(ledger.#state.records()).finally(() => ledger.close())
   }
 
   /** See `RecordLog.skipSyncs`. */
@@ -173,26 +171,4 @@ export class Ledger implements KnownContents {
   close(): Promise<void> {
     return this.#log.close()
   }
-}
-
-/**
- * Finds the deliveries that a long log has forgotten by its end, because replaying millions of their receipts would take minutes. Such logs
- * come from version 0.1, which shortened its log only at a start.
- */
-async function findForgotten(path: string, { ended }: LedgerLimits): Promise<Set<string>> {
-  const bytes = await stat(path).then(
-    ({ size }) => size,
-    () => 0, // opening the log creates it, or reports the error
-  )
-  if (bytes < LONG_BYTES) return new Set()
-  const ids: string[] = []
-  await RecordLog.look(path, (text) => {
-    if (text.toString('latin1', 0, ORDER_ENDED.length) === ORDER_ENDED) ids.push(orderIn(text) ?? '')
-  })
-  return new Set(ids.slice(0, -UNTOLD_FACTOR * ended))
-}
-
-/** The id of the delivery that a record is about. */
-function orderIn(text: Buffer): string | undefined {
-  return /^\{"t":"order[a-z-]*",(?:"order":\{)?"id":"([^"\\]+)"/.exec(text.toString('latin1', 0, MAX_ORDER_HEAD))?.[1]
 }

@@ -34,7 +34,6 @@ import type { Ranks } from '../ranks.ts'
 import { withAllowed } from '../allowed-hazards.ts'
 import { newId } from '../ids.ts'
 import type { SentDelivery, SentDeliveryParts } from './sent-delivery.ts'
-import { givenAtOf } from '../../../../core/delivery/order.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import { parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
@@ -103,7 +102,7 @@ export class Orders {
   constructor(parts: Parts) {
     this.#parts = parts
     this.#sent = parts.sent
-    this.#lastGivenAt = Math.max(0, ...[...parts.ledger.orders.values()].map(givenAtOf))
+    this.#lastGivenAt = Math.max(0, ...[...parts.ledger.orders.values()].map(({ givenAt }) => givenAt))
   }
 
   /**

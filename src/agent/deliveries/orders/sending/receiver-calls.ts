@@ -1,7 +1,7 @@
 /** Puts the calls of a coordinator on the wire. docs/specs/03-deliveries.md §2. */
 import type { Call, CallResult } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { toldLead } from '../../../../core/delivery/lead.ts'
-import { givenAtOf, hasTimeout } from '../../../../core/delivery/order.ts'
+import { hasTimeout } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import { fail, serialiseError } from '../../../base/errors.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
@@ -107,9 +107,9 @@ function selectedTagsOf(order: OrderRecord): Record<string, string[]> {
 
 function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTracker }: Supply, isInvited: boolean): Omit<OfferParams, 'id'> {
   const { calls, ledger, time, ranks, guard } = parts
-  const { series, number } = order.lead ?? { series: ledger.series, number: givenAtOf(order) }
+  const { series, number } = order.lead ?? { series: ledger.series, number: order.givenAt }
   const signed = order.signed ?? guard?.sign(wordsOf(order, calls.selfName), termsOf(order))
-  const ageMs = time.now() - givenAtOf(order)
+  const ageMs = time.now() - order.givenAt
   return {
     ...(order.steps === undefined ? {} : { steps: order.steps }),
     ticket: isTracker && isInvited ? { ...ticket, multicastWaitMs: MULTICAST_WAIT_MS } : ticket,

@@ -7,7 +7,6 @@ import { fail, isPolycastError } from '../../../base/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
-import { givenAtOf } from '../../../../core/delivery/order.ts'
 import type { Provider } from '../../contents/provider-follower.ts'
 import { findProvider, type ProviderOptions, type ProviderParts } from '../../contents/providers.ts'
 import type { ReadingAgain, Sealed } from '../../contents/content-publisher.ts'
@@ -156,7 +155,7 @@ export class TicketSupplier {
 
 /** The terms on which the path of an order is read again. */
 export function readingAgain(order: OrderRecord): ReadingAgain {
-  return { orderedAt: order.createdAt, deadline: givenAtOf(order) + (order.timeoutMs || Infinity) }
+  return { orderedAt: order.createdAt, deadline: order.givenAt + (order.timeoutMs || Infinity) }
 }
 
 /** The source of an order that this process did not take. Errors: cancelled, if the source needs headers or a query. */

@@ -1,32 +1,27 @@
-/**
- * Newer agents open a data directory that an agent of version 0.1 left when it was killed in the middle of a delivery.
- *
- * testdata/format-1.txt has a line per file: path, permission bits, modification time in ms, bytes (deflated, base64). A hard link has
- * path, `link` and its target instead, because that version delivered single files as links.
- */
+/** Today's agent opens the data directories that released versions have left (test/testing/recorded-directory.ts). */
 import assert from 'node:assert/strict'
-import { appendFileSync, chmodSync, linkSync, mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { inflateRawSync } from 'node:zlib'
+import { Ledger } from '#src/agent/deliveries/orders/ledger/ledger.js'
 import { Cluster, receiptOf } from '../testing/cluster.ts'
+import { heldBy, LISTING, restore, TESTDATA } from '../testing/recorded-directory.ts'
 
-const FIXTURE = new URL('../../../test/testdata/format-1.txt', import.meta.url)
-
-function restore(directory: string): void {
-  for (const line of readFileSync(FIXTURE, 'utf8').trimEnd().split('\n')) {
-    const [name = '', mode = '', third = '', bytes = ''] = line.split(' ')
-    const file = path.join(directory, name)
-    mkdirSync(path.dirname(file), { recursive: true })
-    if (mode === 'link') {
-      linkSync(path.join(directory, third), file)
-      continue
-    }
-    writeFileSync(file, inflateRawSync(Buffer.from(bytes, 'base64')))
-    chmodSync(file, Number.parseInt(mode, 8))
-    utimesSync(file, Number(third) / 1000, Number(third) / 1000)
-  }
-}
+test('the deliveries and pinned contents of each release are there', async (t) => {
+  const cluster = await Cluster.open(t)
+  for (const recording of readdirSync(path.join(TESTDATA, 'releases')))
+    await t.test(recording, async () => {
+      const dataDirectory = path.join(cluster.directory, recording)
+      restore(path.join(TESTDATA, 'releases', recording), dataDirectory)
+      const agent = await cluster.start('recorded', { dataDirectory })
+      assert.deepEqual(await heldBy(agent), JSON.parse(readFileSync(path.join(dataDirectory, LISTING), 'utf8')))
+      await agent.end('SIGTERM')
+      const ledger = await Ledger.open(path.join(dataDirectory, 'catalog'))
+      await ledger.close()
+      const times = [...ledger.orders.values().map(({ givenAt }) => givenAt), ...ledger.inbounds.values().map(({ endedAt }) => endedAt)]
+      assert.deepEqual(times.map(Number.isFinite), [true, true])
+    })
+})
 
 /** The file that was on its way. */
 function table(): string {
@@ -35,10 +30,10 @@ function table(): string {
   return text
 }
 
-test('contents, pins and what had arrived are there, and delivered files belong to the machine', async (t) => {
+test('after a kill of 0.1 in a delivery, the chunks that had arrived are there, and delivered files belong to the machine', async (t) => {
   const cluster = await Cluster.open(t)
   const dataDirectory = path.join(cluster.directory, 'old')
-  restore(dataDirectory)
+  restore(path.join(TESTDATA, 'format-1.txt'), dataDirectory)
   const config = path.join(dataDirectory, 'files/app.conf')
   appendFileSync(config, 'mine=1\n')
   const n1 = await cluster.start('n1')
