@@ -1156,7 +1156,7 @@ export const ERRORS = {
   'behind-nat': {
     message: 'This machine is behind NAT: {member} sees it come from {seenAddress}, and cannot reach it at {address}.',
     advice:
-      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Or let it only connect outwards, which needs seeds of 0.4.0 or later: polycast up --outbound',
+      'Forward the ports {gossipPort} (UDP and TCP) and {swarmPort} (TCP) of {seenAddress} to it, write "advertise: {seenAddress}" into {file}, and run: polycast restart; polycast up. Or let it only connect outwards: polycast up --outbound',
     status: 502,
     exitCode: 3,
   },
@@ -1219,7 +1219,7 @@ export const ERRORS = {
   'delivery-not-found': {
     message: 'There is no delivery {id}.',
     advice:
-      'polycast deliveries ls lists those of the cluster. In a secured cluster only seeds and tokens without limits see all. A get, or a delivery ordered by version 0.1, is known only to the node where it was ordered (--api).',
+      'polycast deliveries ls lists those of the cluster. In a secured cluster only seeds and tokens without limits see all. A get is known only to the node where it was ordered (--api).',
     status: 404,
   },
   'delivery-moved': {

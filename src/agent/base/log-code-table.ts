@@ -604,8 +604,8 @@ export const LOG_CODES = {
   'delivery-rate-not-held': {
     level: 'warn',
     meaning: 'The node that reads the source did not accept the --rate of a delivery, and may send faster.',
-    advice: 'Upgrade the node in the field tracker if it runs version 0.1. Otherwise check it with polycast doctor NAME.',
-    page: 'docs/reference/compatibility.md#a-cluster-during-an-upgrade',
+    advice: 'Check the node in the field tracker with polycast doctor NAME.',
+    page: 'docs/operating/troubleshooting.md',
   },
   'delivery-not-resumed': {
     level: 'warn',

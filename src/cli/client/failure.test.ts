@@ -7,7 +7,7 @@ test('when the name of a member contains a terminal control sequence, the messag
   assert.match(explain(body), /^polycast: .*web\\u001b\[2J \(no-space\).*\n {2}.+\n$/)
 })
 
-test('when the message of an older agent has a newline, the next line cannot be mistaken for a receipt', () => {
+test('when a message has a newline, the next line cannot be mistaken for a receipt', () => {
   const body = { code: 'path-not-found', message: 'There is no file a\nweb1: done.', advice: '', isRetryable: false, params: {} }
   assert.equal(explain(body), 'polycast: There is no file a\n  | web1: done.\n')
 })

@@ -48,7 +48,7 @@ export function explain({ message, advice }: ErrorBody): string {
 }
 
 /**
- * Marks every line after the first as a quotation. Older agents do not escape newlines in file names, so a line of their message could
+ * Marks every line after the first as a quotation. A message may come from another machine, and one of its lines could
  * otherwise be mistaken for a receipt.
  */
 function printableLines(text: string): string {

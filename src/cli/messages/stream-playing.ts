@@ -90,19 +90,18 @@ export async function* playedBytes(context: Context, playing: Playing, first: In
 /** An answer has ended before the stream did. */
 class CutOff extends Error {}
 
-/** Yields the packets of an answer up to the stream's end. Only an older agent's answer ends without `END_PACKET`. Errors: CutOff. */
+/** Yields the packets of an answer up to the stream's end. Errors: CutOff. */
 async function* packetsOf(response: IncomingMessage): AsyncGenerator<Buffer> {
-  const hasEndPacket = response.headers[END_PACKET_HEADER] === 'true'
   try {
     for await (const packets of wholePackets(response)) {
-      const isLast = hasEndPacket && packets.subarray(-PACKET_BYTES).equals(END_PACKET)
+      const isLast = packets.subarray(-PACKET_BYTES).equals(END_PACKET)
       yield isLast ? packets.subarray(0, -PACKET_BYTES) : packets
       if (isLast) return
     }
   } catch (error) {
     throw new CutOff('the answer has broken off', { cause: error })
   }
-  if (hasEndPacket) throw new CutOff('the answer lacks its last packet')
+  throw new CutOff('the answer lacks its last packet')
 }
 
 /** Asks for the live stream. It is waited for only if the agent has been away: otherwise the agent has waited for it already. */

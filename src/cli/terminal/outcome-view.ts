@@ -14,7 +14,7 @@ const TEXTS: Readonly<Record<Exclude<Result, 'answered' | 'received'>, string>> 
   lost: 'its answer got lost on the way',
   'no-handler': 'no handler for it',
   'no-answer': 'no answer',
-  unable: 'not told: Serf agents and older versions do not support events with --to',
+  unable: 'not told: Serf agents do not support events with --to',
   dead: 'dead',
   stopped: 'stopped',
   unknown: 'no such member',

@@ -18,7 +18,7 @@ export interface Lead {
 /** Tells a receiver that another node coordinates the delivery, or the origin again. */
 export type ToldLead = Pick<Lead, 'origin' | 'term'>
 
-/** The field `lead` of a call to a receiver. In the first term it is left out, as version 0.1 does. */
+/** The field `lead` of a call to a receiver. In the first term it is left out. */
 export function toldLead({ lead }: { readonly lead?: Lead }): { lead?: ToldLead } {
   return lead === undefined || lead.term === 1 ? {} : { lead: { origin: lead.origin, term: lead.term } }
 }

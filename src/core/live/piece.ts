@@ -25,7 +25,7 @@ export interface Piece {
   readonly tables: Uint8Array
   /** The source's packets, unchanged. */
   readonly packets: Uint8Array
-  /** Whether a segment of HLS begins with it; undefined if the source's agent is too old to say. */
+  /** Whether a segment of HLS begins with it; undefined in the history that early releases have kept. */
   readonly beginsSegment?: boolean | undefined
   /** The segment that has ended before it. */
   readonly ended?: SegmentMark | undefined

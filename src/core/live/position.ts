@@ -102,7 +102,7 @@ export class Position {
   }
 }
 
-/** Writes a position. Older clients stop reading at the first entry that they do not know, so those entries come last. */
+/** Writes a position. A client may stop reading at the first entry that it does not know, so new kinds come last. */
 export function positionText(
   { since, heardAt, bookmark, worker }: Partial<Pick<Position, 'since' | 'heardAt' | 'bookmark' | 'worker'>>,
   marks: readonly Mark[],

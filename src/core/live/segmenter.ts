@@ -125,7 +125,7 @@ export class Segmenter {
   }
 }
 
-/** Nodes number the stream of an older agent by themselves, never above its batches. */
+/** Nodes number a stream without numbers by themselves, never above its batches. */
 function toldBy({ tip, segments }: Predecessor): Handover {
   const most = tip.number + UNTOLD_SEGMENTS
   return segments ?? { number: most, breaks: most, targetSeconds: 0, batch: tip.number }

@@ -13,7 +13,7 @@ export interface Holder {
   readonly hasRival: boolean
 }
 
-/** A name at one moment. It has no holder if an older agent has saved it, or if a disk has lost the holders. */
+/** A name at one moment. It has no holder if an early release has saved it, or if a disk has lost the holders. */
 export interface Name {
   readonly holder: Holder | undefined
   readonly isConnected: boolean

@@ -41,7 +41,7 @@ export const DELIVERY_SCENARIOS: readonly DeliveryScenario[] = [
       found(world)
       for (const [index, id] of ['d1', 'd2', 'd3'].entries()) {
         const [at, timeoutMs] = [cluster.random.pick([ORIGIN, 'seed1']), cluster.random.pick([0, 0, 20_000])]
-        // Orders of older agents are compared by their ages, which are only as exact as a call is fast.
+        // Orders without ranks are compared by their ages, which are only as exact as a call is fast.
         cluster.after(index * 3_000 + cluster.between(0, 1_000), () => world.give(at, id, { ...PLAIN, timeoutMs }))
       }
       if (cluster.happens(0.5)) commandAnywhere(world, cluster.between(0, 20_000), 'cancel')
@@ -227,7 +227,7 @@ export const DELIVERY_RUNNABLES: readonly Runnable[] = DELIVERY_SCENARIOS.map((s
     `${runs} runs: ${crashes} crashes, ${failovers} orders with a failover, ${cancels} acknowledged cancels, ${placings} writes, trace ${trace}`,
 }))
 
-/** Runs a scenario once. `log` gets each step. If the seed ends in `/old`, the orders are those of older agents. */
+/** Runs a scenario once. `log` gets each step. If the seed ends in `/old`, the orders have no ranks. */
 export function runDelivery({ stage }: DeliveryScenario, seed: string, log?: (line: string) => void): DeliveryWorld {
   const world = releaseWorld(seed.replace(/\/old$/, ''))
   world.hasOldOrigins = seed.endsWith('/old')

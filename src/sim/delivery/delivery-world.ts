@@ -54,7 +54,7 @@ export function releaseWorld(seed: string): DeliveryWorld {
 export class DeliveryWorld<Checks extends WorldChecks = DeliveryChecks> {
   readonly cluster: DeliveryCluster<SimAgent>
   readonly checks: Checks
-  /** Orders have no rank, like those of older agents. */
+  /** Orders have no rank, like those that early releases have stored. */
   hasOldOrigins = false
   /** How wrong the wall clocks are, by host. Only a cluster with wrong clocks asks for the time, so the others rank by the true time. */
   readonly wallErrorsMs: Map<string, number> = new Map()

@@ -11,7 +11,7 @@ import type { DeliveryWorld, OrderKind } from './delivery-world.ts'
 type Entry = ReleaseEntry & { readonly rollout: Rollout | undefined }
 
 const SELECTOR = 'role=web'
-/** Members compare the orders of older agents by their ages, which are only as exact as a call is fast. */
+/** Members compare orders without ranks by their ages, which are only as exact as a call is fast. */
 const MIN_GAP_MS = 400
 
 export class ReleaseOperator {

@@ -23,7 +23,7 @@ export interface ClusterState {
   readonly revocations: readonly string[]
   /** Base64, the primary one first. */
   readonly gossipKeys: readonly string[]
-  /** The machines that have ever had an authority's key. A seed of an earlier version leaves this out. */
+  /** The machines that have ever had an authority's key. A state that an early release has signed lacks this. */
   readonly keyHolders?: readonly string[]
 }
 

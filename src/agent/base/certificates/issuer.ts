@@ -247,7 +247,7 @@ export class Issuer {
     const authority = await this.authority()
     const certificate = await this.#own()
     const { serial: _serial, ...owner } = identityOf(certificate) as Identity
-    // A seed that was set up by an earlier version is not on the list of key holders yet.
+    // A seed has the authority's key, whatever its list says.
     await noteKeyHolders(this.files, [owner.name])
     const before = (await this.files.read('hosts')).match(/\S+/g) ?? ([] as string[])
     const wished = hosts?.map(normalHost) ?? before

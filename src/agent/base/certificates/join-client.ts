@@ -125,7 +125,7 @@ export interface ReachAnswer extends ReachTrial {
 
 /**
  * Asks a member to try this machine's ports, at the address that the member has for this machine's name.
- * Errors: as `requestRenewal`; bad-request from an older agent.
+ * Errors: as `requestRenewal`.
  */
 export async function requestReach(
   place: SwarmPlace,

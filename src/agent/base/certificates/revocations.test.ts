@@ -5,7 +5,7 @@ import { linesOfUse, mergeRevocations, readRevocations, replacement, revocation 
 
 const DAY_MS = 86_400_000
 
-test('a replacement is no revocation, and has the line that earlier versions obey', () => {
+test('a replacement is no revocation, and has a line that ends the earlier certificates', () => {
   const lines = [revocation('stolen', 1000), ...replacement('web1', 2000), revocation('ci', 3000, 'ab')]
   assert.ok(lines.includes(revocation('web1', 2000)))
   const expected = { revoked: ['ab'], revokedNames: new Map([['stolen', 1000]]), replacedNames: new Map([['web1', 2000]]) }

@@ -2,7 +2,7 @@
  * The time of a node's deliveries: monotonic milliseconds. An order of three minutes has three minutes, whatever happens to the machine's
  * clock. The time continues across a restart of the process, so the difference of two values is always the real time between them.
  *
- * It starts at the clock's time, because ledgers of older versions hold clock times. From then on it follows the machine's uptime. A mark
+ * It starts at the clock's time, which the oldest ledgers hold in its place. From then on it follows the machine's uptime. A mark
  * in the ledger records its last value. After a restart within the same boot, the uptime tells how long the process was away. After a
  * reboot only the clock can tell. If the clock stood still or went back while the machine was off, the gap is unknown.
  */

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { maybe, milliseconds, optional, text, time } from '../../base/api-fields.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
-export const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf, and for agents before 0.3.0")
+export const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf")
 
 export const isStopped = optional(z.literal(true).describe('it has left only until its next start, and is still expected'))
 
@@ -58,7 +58,7 @@ export const memberOutcome = z.object({
       'stopped',
     ])
     .describe(
-      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf or of an earlier version; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name; stopped: it is expected back',
+      'answered; done: its handlers ended well; received: it has it; no-handler: it has none for it; running: a handler had not ended in time; lost: the payload of the event did not come, or the answer to the question; failed; silent: it has it and cannot say more, as an agent of Serf; no-answer; unable: events for some members alone are not known there; dead; unknown: no member has that name; stopped: it is expected back',
     ),
   reason: optional(text.describe('how it failed')),
   exitCode: optional(z.int().describe('of the handler that failed')),

@@ -2,7 +2,7 @@
  * Carries the protocol number in memberlist's six versions (docs/specs/04-gossip.md §3).
  *
  * The fifth is the highest version that the layer above memberlist understands. Serf's is 5, and an agent adds its protocol number to that.
- * Serf and older agents pass these bytes on unchanged, which they do with no new field. A tag would take room from the user's tags.
+ * Serf passes these bytes on unchanged, which it does with no new field. A tag would take room from the user's tags.
  */
 import type { ProtocolVersions } from '../../../core/gossip/codec/memberlist-messages.ts'
 

@@ -31,7 +31,7 @@ const openParams = z.object({
   ageMs: z.exactOptional(time),
   /** Members that have failed to give the URL's content to the caller. */
   avoid: z.exactOptional(z.array(nodeName).max(MAX_AVOIDED)),
-  /** The caller passes a prefix's rules on to the receivers. Version 0.2 would drop them. */
+  /** Asks for a prefix's rules, which the caller passes on to the receivers. */
   takesRules: z.exactOptional(z.boolean()),
   /** The signature of the order's token over the URL. See `MemberReads`. */
   signed: z.exactOptional(z.unknown()),
@@ -49,7 +49,7 @@ const openResult = z.nullable(
     /** Known once the source was read to its end. */
     contentId: z.exactOptional(hex),
     totalBytes: z.exactOptional(bytes),
-    /** The owner asked the source of the URL. Owners of version 0.1 answer from memory and omit this. */
+    /** The owner asked the source of the URL. */
     isCurrent: z.exactOptional(z.boolean()),
     /** The content is not for every member: the caller must not give it to others by its id. */
     isPrivate: z.exactOptional(z.boolean()),
@@ -57,7 +57,7 @@ const openResult = z.nullable(
     holder: z.exactOptional(nodeName),
     /** Warnings for the user, one sentence each. */
     warnings: z.exactOptional(z.array(z.string().max(20_000)).max(128)),
-    /** For the paths that a prefix itself leaves out. Missing if the owner is of version 0.2, which leaves none out. */
+    /** For the paths that a prefix itself leaves out. */
     rules: z.exactOptional(rules),
   }),
 )

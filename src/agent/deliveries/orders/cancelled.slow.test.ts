@@ -73,7 +73,7 @@ test('a sender that is restarted after a cancel still knows it', async (t) => {
   assert.equal(bed.of('n1').find(delivery.id)?.info().state, 'cancelled')
 })
 
-test('a machine of an earlier version, which does not ask, is told of the cancel when it is back', async (t) => {
+test('a machine that does not ask is told of the cancel when it is back', async (t) => {
   const { bed, delivery } = await begun(t)
   bed.crash('n2')
   bed.cluster.setStatus('n2', 'dead')

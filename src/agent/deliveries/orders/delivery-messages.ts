@@ -90,7 +90,6 @@ export const orderSignature: z.ZodType<OrderSignature> = z.object({
 
 /**
  * `content.limit`: sets the rate and the priority at which the called node sends a content, for `forMs`. A rate of 0 is no limit.
- * Earlier versions do not know the call.
  */
 export type LimitParams = Inferred<typeof limitParams>
 const limitParams = z.object({
@@ -104,7 +103,7 @@ const limitParams = z.object({
 
 /**
  * `delivery.offer`: orders the called node to receive a delivery. A repeated offer changes nothing and returns the state.
- * The other `OFFER_CALLS` are the same.
+ * Agents of 0.6.0 also use the other `OFFER_CALLS`.
  */
 export type OfferParams = Inferred<typeof offerParams>
 const offerParams = z.object({
@@ -125,13 +124,13 @@ const offerParams = z.object({
   attributes: z.exactOptional(fileAttributes),
   placing: z.exactOptional(placing),
   /**
-   * Used to compare this order with those of older agents, and by older agents themselves. Orders of one sender are compared by series and
+   * Used where one of two orders has no rank. Orders of one sender are compared by series and
    * number, and all others by age.
    */
   order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
-  /** For an undo: the content to return to. Version 0.2 ignores it, and goes back by its own history. */
+  /** For an undo: the content to return to. */
   target: z.exactOptional(z.object({ contentId: hex, isTree: z.boolean() })),
-  /** Its position among all orders. Older agents rank only releases, and by their wall clocks. */
+  /** Its position among all orders. A stored order may have none, or one by a wall clock. */
   rank: z.exactOptional(time),
   /** The time of the coordinator's `OrderClock`. It is there only if the rank is from such a clock. */
   orderTime: z.exactOptional(time),
@@ -143,13 +142,13 @@ const offerParams = z.object({
   retryOf: z.exactOptional(time),
   /** The time left for the delivery; absent for no limit. */
   remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
-  /** The limit on the rate at which the called node relays the content; absent for no limit. Version 0.1 ignores it. */
+  /** The limit on the rate at which the called node relays the content; absent for no limit. */
   rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
-  /** Defaults to the called node's option. The priority is not signed, so older agents can ignore it. */
+  /** Defaults to the called node's option. The priority is not signed. */
   priority: z.exactOptional(priority),
-  /** The called node asks its peers for plain runs. Older agents ignore it, and get plain runs anyway. */
+  /** The called node asks its peers for plain runs. */
   isUncompressed: z.exactOptional(z.literal(true)),
-  /** Defaults to the called node's option. Older agents ignore it, and get chunks. */
+  /** Defaults to the called node's option. */
   differences: z.exactOptional(differenceMode),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
@@ -157,7 +156,7 @@ const offerParams = z.object({
   signed: z.exactOptional(orderSignature),
 })
 
-/** `delivery.notice`: a directory is being listed, and will be offered. It orders nothing, and earlier versions do not know the call. */
+/** `delivery.notice`: a directory is being listed, and will be offered. It orders nothing. */
 export type NoticeParams = Inferred<typeof noticeParams>
 const noticeParams = z.object({ id: deliveryId, name: z.string().max(4096), dest: path })
 
@@ -172,7 +171,7 @@ const receiverStateResult = z.discriminatedUnion('state', [
 /** `delivery.ask`: asks for the called node's state in a delivery. `delivery.confirm` takes the same params. */
 const askParams = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
 
-/** `delivery.confirm`: a receiver asks the origin whether an order still stands; earlier versions do not know the call. */
+/** `delivery.confirm`: a receiver asks the origin whether an order still stands. */
 export type ConfirmResult = Inferred<typeof confirmResult>
 const confirmResult = z.discriminatedUnion('state', [
   z.object({ state: z.literal('standing'), ageMs: time, isFirst: z.exactOptional(z.literal(true)) }),
@@ -228,7 +227,7 @@ const cancelParams = z.object({ id: deliveryId, error: errorBody, lead: z.exactO
 
 export type CancelResult = Inferred<typeof cancelResult>
 export const cancelResult = z.object({
-  /** The receiver's outcome, since the cancel may have come too late. Earlier versions leave it out. */
+  /** The receiver's outcome, since the cancel may have come too late. */
   receipt: z.exactOptional(receipt),
 })
 

@@ -113,7 +113,7 @@ export interface ImageSends {
   fetch(order: ReceivedImages): Promise<FetchedImages>
 }
 
-/** A pull has calls of its own in place of `delivery.offer`, `delivery.cancel` and `delivery.receipt`, because version 0.2 knows those. */
+/** A pull has calls of its own in place of `delivery.offer`, `delivery.cancel` and `delivery.receipt`. */
 export interface ImageKind {
   offer(to: Callee, params: OfferParams & { image: OrderedImage }, options: CallOptions): Promise<ReceiverStateResult>
   cancel(to: Callee, params: CancelParams, options: CallOptions): Promise<CancelResult>

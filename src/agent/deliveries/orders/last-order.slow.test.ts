@@ -241,7 +241,7 @@ test('the same content is there, whichever order brought it', async (t) => {
   assert.equal(bed.node('r').outputs, 1)
 })
 
-test('orders of an earlier version, which have no number, count as they arrive', async (t) => {
+test('orders without a rank and a number count as they arrive', async (t) => {
   const bed = await Bed.open(t, ['n1', 'r'])
   const origin = await bed.cluster.start('old')
   bed.cluster.announce(origin)

@@ -69,7 +69,7 @@ export const receipt = z.object({
       .describe('set if the changes came as a difference'),
   ),
   noDifference: optional(unlisted(z.string().max(32)).describe(`why changes came as chunks: ${Object.keys(NO_DIFFERENCE).join(', ')}`)),
-  /** Earlier versions leave it out. */
+  /** The receipts that early releases have stored lack it. */
   files: optional(placedFiles),
   /** For a dry run. */
   preview: optional(preview),

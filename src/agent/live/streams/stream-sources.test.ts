@@ -132,7 +132,7 @@ test("after the loss of a node, one source goes on with the numbers that the str
   const [answered, answer] = gate()
   const ask = async (listener: string): Promise<object | null> => {
     await answered
-    if (listener === 'c') throw new Error('an older agent')
+    if (listener === 'c') throw new Error('it is gone')
     return listener === 'd' ? { ...told, number: 12 } : null
   }
   const { connect, segments } = nodeB(t, { head: { isLive: true, tip: { number: 0 }, segments: { ...told, batch: 0 } }, ask })

@@ -29,7 +29,7 @@ const registryResult = z.object({
   engineBytes: bytes,
   /** Read from registries. */
   registryBytes: bytes,
-  /** Given to clients of the cache of models and packages. Older agents leave out both figures of the cache. */
+  /** Given to clients of the cache of models and packages. */
   cacheBytes: z.exactOptional(bytes),
   /** The part of them that came from other nodes or from the node's disk. */
   cacheSavedBytes: z.exactOptional(bytes),

@@ -68,7 +68,7 @@ export interface BoardNode {
   status: MemberStatus | 'unknown'
   /** The time at which the node failed or left. It is missing if this agent has never seen the node alive. */
   goneAt?: number
-  /** Present only on outbound members: their site, and the seed that holds their link. The board of an older agent never has it. */
+  /** Present only on outbound members: their site, and the seed that holds their link. */
   outbound?: { site: string; seed: string }
 }
 
@@ -85,7 +85,7 @@ export interface DeliveryRow extends Pick<DeliveryInfo, 'name' | 'state' | 'crea
 export type StateLetter = 'd' | 'f' | 's' | 'h' | 'r' | 'y' | 't' | 'w' | '-'
 
 export interface ShownDelivery extends DeliveryRow, Pick<DeliveryInfo, 'id' | 'source' | 'selector' | 'dest' | 'endedAt' | 'totalBytes'> {
-  /** Present only on a dry run, whose receivers write nothing. The board of an older agent never has it. */
+  /** Present only on a dry run, whose receivers write nothing. */
   isDryRun?: true
   /** Its coordinator. */
   driver?: string

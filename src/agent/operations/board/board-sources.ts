@@ -21,7 +21,7 @@ export interface BoardSources {
   members(): Member[]
   /** Infinity for a member that this node has not seen alive. */
   goneForMs(name: string): number
-  /** Undefined for agents of Serf and of version 0.1. */
+  /** Undefined for agents of Serf. */
   versionOf(name: string): string | undefined
   /** Says which orders the viewer does not see, if there are such. */
   notice?(): string | undefined

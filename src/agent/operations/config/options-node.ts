@@ -34,7 +34,7 @@ export const NODE_OPTIONS = {
     default: false,
     isLive: true,
     summary: 'take the seed role: fetch from sources for others, cache, track',
-    doc: 'Gives this node the seed role: it fetches from sources on behalf of the cluster, caches what it fetched, and is the tracker of those contents. It counts only in a cluster that is not secured, where the configured tag role=seed means the same. In a secured cluster the certificate decides: see polycast seed add. A seed shows the tag role=seed, or seed=yes if it has another role; agents before 0.2 know only the first. Make seeds of the machines with the best uplink and the largest disk; a cluster without any works too, and then every node fetches for itself and for those that ask it.',
+    doc: 'Gives this node the seed role: it fetches from sources on behalf of the cluster, caches what it fetched, and is the tracker of those contents. It counts only in a cluster that is not secured, where the configured tag role=seed means the same. In a secured cluster the certificate decides: see polycast seed add. A seed shows the tag role=seed, or seed=yes if it has another role. Make seeds of the machines with the best uplink and the largest disk; a cluster without any works too, and then every node fetches for itself and for those that ask it.',
   },
   tags: {
     key: 'tags',

@@ -80,7 +80,6 @@ export async function bringUp(wish: UpWish, operator: Operator): Promise<UpResul
   const { agent, problem } = first
   if (agent?.isSecured !== true || agent.dataDirectory !== config.dataDirectory) return first
   if (wish.allowUpgrades !== undefined) await setConsent(config.dataDirectory, wish.allowUpgrades, operator)
-  // A seed of an earlier version accepts a seed token even from an outbound machine, so the result is checked here too.
   if (wish.outbound === true && agent.isSeed) throw fail('outbound-impossible', { reason: 'it is a seed' })
   if (wish.outbound !== undefined) await changeOrdinaryMark(config.dataDirectory, { isWanted: !wish.outbound })
   const isOutbound = agent.outbound !== undefined

@@ -76,7 +76,7 @@ export async function lookForSeeds({ bind, isDiscovering }: AgentConfig, { tell,
   }
   const open = agents.find(({ isSecured }) => !isSecured)
   if (open !== undefined) tell(`The agent at ${open.host} is in a cluster that is not secured. This machine stays out of it.`)
-  // Seeds of earlier versions announce no port, so the other agents are tried at the usual one.
+  // Only seeds announce a port, so the other agents are tried last, at the usual one.
   return agents
     .filter(({ isSecured }) => isSecured)
     .toSorted((a, b) => Number(a.joinPort === undefined) - Number(b.joinPort === undefined))

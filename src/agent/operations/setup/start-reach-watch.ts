@@ -69,7 +69,7 @@ async function askSeeds(files: TrustFiles, signal: AbortSignal): Promise<ReachAn
   const [material, places] = await Promise.all([readMaterial(files.dataDirectory), allSeedPlaces(files)])
   const shuffled = places.toSorted(() => Math.random() - 0.5)
   const asked = [...new Set([...shuffled.filter(({ isGiven }) => isGiven).slice(0, 1), ...shuffled])].slice(0, MAX_ASKED)
-  // Renewal logs why a seed does not answer or refuses this node. A seed that is too old for trials has no word in this.
+  // Renewal logs why a seed does not answer or refuses this node.
   const answers = await Promise.allSettled(
     asked.map(({ host, swarmPort: port }) => requestReach({ host, port }, material!, { isNameOnly: false, signal })),
   )

@@ -24,10 +24,7 @@ const madeToken: z.ZodType<MadeToken> = z.object({
 })
 
 const MADE = 'made'
-/**
- * The record key for a group's token. Seeds of earlier versions do not read this key, so they refuse the token instead of issuing a
- * certificate without the group's tags.
- */
+/** The record key for a group's token. */
 const MADE_FOR_GROUP = 'made-for-group'
 /** The record key for a token of limited members, for the same reason. */
 const MADE_LIMITED = 'made-limited'

@@ -270,7 +270,7 @@ export class Tokens {
 
   /**
    * Refuses a token that is older than a machine's revocation, if that machine has used it or has one of the applicant's names. `revoke`
-   * removes such tokens, but its seed may have crashed, been cut off, or run an earlier version.
+   * removes such tokens, but its seed may have crashed or been cut off.
    */
   async #checkUnknownToRevoked(
     token: MadeToken,

@@ -82,7 +82,6 @@ export const revoked = answer('Revoked', 'The result of a revocation.', {
   missing: names.describe('members that have not been told; they learn it from a seed when they are back'),
   serf: names.describe('agents of Serf among the members, which need the new key of gossip by hand'),
   isKnown: z.boolean().describe('false where nobody has had that name, and the revocation was forced'),
-  /** A seed of an earlier version leaves this out. */
   removedTokens: optional(z.array(listedToken).describe('tokens that it has used or that were made for its name; they are removed')),
   validTokens: optional(z.array(listedToken).describe('tokens that are still valid; remove those that were stored on the machine')),
   wasSeed: z.boolean().describe('it has had the key of an authority, which is to be replaced'),

@@ -47,7 +47,7 @@ export interface ContentRecord {
   readonly placedAt?: string | undefined
   /** The data file's stamp. Set when all chunks were verified, written and synced. */
   readonly complete?: FileStamp | undefined
-  /** Bytes of disk that a complete content takes in the store; earlier versions left it out. */
+  /** Bytes of disk that a complete content takes in the store, if they were measured. */
   readonly takenBytes?: number | undefined
   /** Set for contents of container images. */
   readonly image?: ImageUse | undefined

@@ -77,7 +77,7 @@ export function timeoutReceipt(moment: Moment, recipient: Recipient): MemberRece
 }
 
 /**
- * When members go back by their own histories, as those of version 0.2 always do, an undo can bring one member to a different release than
+ * When members go back by their own histories, an undo can bring one member to a different release than
  * the others. Returns a failed receipt for that member, and undefined in any other case.
  */
 export function strayReceipt(

@@ -20,7 +20,7 @@ export function historyOf<Entry extends ReleaseEntry>(entries: Iterable<Entry>):
   return sorted.filter((entry, index) => index >= sorted.length - MAX_ENTRIES || good.has(entry))
 }
 
-/** The lowest rank that is above all entries. Older agents have ranked theirs by clocks that may be wrong. */
+/** The lowest rank that is above all entries. Early releases have ranked theirs by clocks that may be wrong. */
 export function nextRank(history: readonly Pick<ReleaseEntry, 'rank'>[]): number {
   return Math.max(0, ...history.map(({ rank }) => rank + 1))
 }

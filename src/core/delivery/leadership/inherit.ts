@@ -23,7 +23,7 @@ export function inherit(replica: Led, own: ReplicatedOrder | undefined, now: num
   for (const name of again) members[name] = null
   // A receiver that has failed begins again only with a higher attempt, and the last coordinator may have raised it without a write.
   const attempt = replica.attempt + (again.length > 0 ? 2 : 0)
-  // The copy of an older standby lacks the rank.
+  // A copy that an early release has written lacks the rank.
   const order: Led = { ...rest, ...(isOrigin ? { givenAt: own.givenAt } : {}), ...rankOf(own), members, attempt }
   const end = again.length > 0 ? undefined : (ended ?? (own?.ended?.isCancelled === true ? own.ended : undefined))
   if (end === undefined) return order

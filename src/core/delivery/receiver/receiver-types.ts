@@ -65,7 +65,7 @@ export interface Offer<Terms> extends CoordinatorCall {
 /** The answer to an offer or an ask. */
 export type ReceiverState<Receipt> = { state: 'running'; tookOver?: string } | { state: 'unknown' } | { state: 'ended'; receipt: Receipt }
 
-/** A coordinator's answer to `confirm` or `ready`. Version 0.1 sends no `ageMs`. With `isFirst` the member runs the hook `once`. */
+/** A coordinator's answer to `confirm` or `ready`. With `isFirst` the member runs the hook `once`. */
 export type Consent = { state: 'standing'; ageMs?: number; isFirst?: true } | { state: 'waiting' } | { state: 'over'; error: Failure }
 
 /** The work on one order. Each kind of order implements these steps in its own way; a run does one at a time. */

@@ -337,7 +337,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
 
   /** The answer has the receipt, because the cancel may have come too late. */
   #answerCancel(request: number, { id, receipt }: Inbound<Terms, Receipt>): void {
-    // A completed delivery is also reported as usual, because coordinators of version 0.1 ignore this answer.
+    // A completed delivery is also reported as usual, because this answer may get lost.
     if (receipt !== undefined && !wasTooLate(receipt)) this.#context.acknowledge(id)
     this.#answer(id, request, receipt === undefined ? {} : { receipt })
   }

@@ -4,9 +4,10 @@
  * for a path inside it. An older order for the directory is written, but spares the paths that newer orders wrote inside.
  * An order of several sources counts as one write for each of them.
  *
- * Orders are compared by their ranks, so all members decide alike. Orders of older agents have no such rank. Within one sender they are
- * compared by its numbers, and otherwise by their ages, which each member can only estimate. An order without an age counts as given when
- * it arrived. After a shutdown of unknown length, every new arrival counts as newer than the earlier writes of other senders.
+ * Orders are compared by their ranks, so all members decide alike. An order has no rank if it was stored before 0.3.0, or if its rank is
+ * too far ahead to be believed. Within one sender such orders are compared by its numbers, and otherwise by their ages, which each member
+ * can only estimate. An order without an age counts as given when it arrived. After a shutdown of unknown length, every new arrival counts
+ * as newer than the earlier writes of other senders.
  * docs/specs/03-deliveries.md §4.
  */
 import { rankOf } from '../order.ts'
@@ -14,7 +15,7 @@ import type { GivenOrder, WrittenPlaces, WrittenRecord } from './written-places.
 
 /** An offer may take this long to arrive, so the time of an order is uncertain by this much. */
 const CONTESTED_MS = 60_000
-/** Ages are only as exact as a call is fast. Releases of older agents that are closer than this are compared by rank. */
+/** Ages are only as exact as a call is fast. Releases that are closer than this are compared by their senders' wall clocks. */
 const CLOSE_MS = 10_000
 
 /** Decides the order of writes to paths outside of the store. */
@@ -107,7 +108,7 @@ export class WriteOrder {
   }
 }
 
-/** Whether the first order ranks higher; undefined if one is of an older agent. */
+/** Whether the first order ranks higher; undefined if one has no rank. */
 function byRank(one: GivenOrder, other: GivenOrder): boolean | undefined {
   const [a, b] = [rankOf(one), rankOf(other)]
   if (a === undefined || b === undefined) return undefined

@@ -11,7 +11,7 @@ export interface GivenOrder {
   /** As in `Order`. */
   readonly rank?: number
   readonly isRanked?: true
-  /** Steady times of the receiver: when it was given, by its age, and when it arrived. They count only against orders of older agents. */
+  /** Steady times of the receiver: when it was given, by its age, and when it arrived. They count only where an order has no rank. */
   readonly givenAt: number
   readonly arrivedAt: number
 }

@@ -12,7 +12,7 @@ export interface LeaveIntent {
   readonly node: string
   /** Forget the member at once. */
   readonly isPrune: boolean
-  /** Polycast's own addition: true if the member only stops, false if it retires. Serf and older agents neither send nor pass it on. */
+  /** Polycast's own addition: true if the member only stops, false if it retires. Serf neither sends nor passes it on. */
   readonly isStop?: boolean | undefined
 }
 

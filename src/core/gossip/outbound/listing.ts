@@ -17,7 +17,7 @@ import type { ProtocolVersions } from '../codec/memberlist-messages.ts'
 import { decodeTags, encodeTags } from '../codec/serf-codec.ts'
 import type { MemberChange, SerfMember, SerfStatus } from '../serf/serf-types.ts'
 
-/** The key of an outbound member's state that holds its record. Older agents hide keys with this prefix from users. */
+/** The key of an outbound member's state that holds its record. Keys with this prefix are hidden from users. */
 export const VOUCHED_KEY = '_polycast/outbound'
 
 export const MAX_LISTING_BYTES = 4096

@@ -6,7 +6,7 @@
  *    2 update   = lengthBytes listing
  *    3 put      = entry
  *    4 more
- *    5 is ignored. Members of 0.4.0 send it to have another member forgotten.
+ *    5 is unused, and ignored.
  *   from the seed
  *    6 welcome  = text seed, text site, text seenAddress, varint eventTime, varint queryTime
  *    7 refusal  = u8 cause, text detail

@@ -247,7 +247,7 @@ export class Vouching {
   /**
    * Spreads a member's event, query or notice. Events and queries get the member's name. A query also gets this seed's endpoint,
    * so that its replies come here. A payload that other nodes
-   * would refuse is dropped, and so is a change of keys, which older agents would carry out.
+   * would refuse is dropped, and so is a change of keys, which Serf agents would carry out.
    */
   #spreadFor({ link, name, rights }: Held, payload: Uint8Array, now: number): void {
     if (payload.length > DEFAULT_BROADCAST_SETTINGS.maxPayloadBytes || (rights !== undefined && !maySpread(payload, rights))) return

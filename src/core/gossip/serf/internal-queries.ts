@@ -97,7 +97,7 @@ function confirmChange(keyring: Keyring, operation: KeyOperation, key: Uint8Arra
   const tried = new Keyring(keyring.keys)
   const problem = KEY_CHANGES[operation](tried, key)
   if (problem !== undefined || (tried.keys.length === keyring.keys.length && equalBytes(tried.primary, keyring.primary))) return problem
-  return 'no seed has told it of this change; run the command at a seed of 0.5.0 or later'
+  return 'no seed has told it of this change; run the command at a seed'
 }
 
 function keyResponse(problem: string | undefined): KeyResponse {

@@ -11,7 +11,7 @@
  * pruned while it is leaving is forgotten only once it has gone.
  *
  * A Polycast member that has left has either stopped or retired, as its intent says. A stopped one is still expected, and is kept like a
- * failed one. Serf and older agents do not pass that field on. Without it the member counts as stopped: it is better to name a retired
+ * failed one. Serf does not pass that field on. Without it the member counts as stopped: it is better to name a retired
  * machine once too often than to overlook one that reboots.
  */
 import { sameEndpoint } from '../swim/endpoint.ts'
@@ -174,8 +174,8 @@ export class MemberRules {
   }
 
   /**
-   * Handles a leave intent that came by gossip. If it is about a failed member and has no `isStop`, it is a forced leave from Serf or from
-   * an older agent, and so retires the member.
+   * Handles a leave intent that came by gossip. If it is about a failed member and has no `isStop`, it is a forced leave from Serf, and so
+   * retires the member.
    */
   gossipedLeave(intent: LeaveIntent, now: number): boolean {
     const isForced = intent.isStop === undefined && this.#state.members.get(intent.node)?.status === 'failed'
@@ -202,7 +202,7 @@ export class MemberRules {
   }
 
   /**
-   * An older agent passes a retirement on without `isStop`, so the member may first be listed as stopped. When a complete copy of the same
+   * A Serf agent passes a retirement on without `isStop`, so the member may first be listed as stopped. When a complete copy of the same
    * intent arrives, this retires the member. Returns whether the copy was news.
    */
   #retireAt(time: number, node: string): boolean {

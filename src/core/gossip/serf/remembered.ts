@@ -14,7 +14,7 @@
  * "never". Such a report neither confirms a member nor drops it.
  *
  * The members that had stopped are listed at once, with the time of their intent, so any later intent outranks the snapshot. They too are
- * dropped if some sender did not know them and no other did. Older agents forget them at a restart, and so do not count.
+ * dropped if some sender did not know them and no other did. Serf agents forget them at a restart, and so do not count.
  *
  * A member without a snapshot learns of the missing ones when it joins. It takes that list only in its first seconds: later, a member that
  * returns from a partition could bring back one that was pruned meanwhile.

@@ -1,5 +1,5 @@
 /**
- * An origin's question about a receiver's progress, and the answer. Both travel as the body of an `invite`, which older agents ignore.
+ * An origin's question about a receiver's progress, and the answer. Both travel as the body of an `invite`.
  *
  *   question = u8 2
  *   report   = u8 3, u8 isBusy, u48 haveBytes

@@ -12,7 +12,7 @@ export interface WaySample {
   /** The bytes that some of them have, by name, and the median of these. */
   readonly panel: ReadonlyMap<string, number>
   readonly haveBytes: number
-  /** Most of the panel answers when it is asked. Older agents only announce their progress, at times seconds apart. */
+  /** Most of the panel answers when it is asked. The others only announce their progress, at times seconds apart. */
   readonly areReportsFresh: boolean
   /** The CPU, and not the network, may be the limit. */
   readonly areReceiversBusy: boolean

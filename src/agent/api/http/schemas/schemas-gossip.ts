@@ -37,7 +37,7 @@ const listedMember = answer('Member', 'A node as this node sees it.', {
   changedAt: optional(time),
   lastRttMs: optional(milliseconds.describe('the last round trip to it that was measured here')),
   version: optional(text.describe('its version of Polycast; absent if the member does not tell it')),
-  /** In a secured cluster, the time at which the member's certificate expires, in ms since 1970. Older agents do not report it. */
+  /** In a secured cluster, the time at which the member's certificate expires, in ms since 1970. */
   certificateExpiresAt: optional(time.describe('the end of its certificate, ms since 1970; absent if the member does not tell it')),
 })
 

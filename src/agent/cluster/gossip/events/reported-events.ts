@@ -3,7 +3,7 @@
  * docs/specs/04-gossip.md §7.9.
  *
  * A Serf event goes to all members and cannot name its receivers. So an aimed event is sent as a query. Its filters keep it from all other
- * members, including Serf agents and earlier versions. Its reserved name keeps it from the handlers of members that match but do not
+ * members, including Serf agents. Its reserved name keeps it from the handlers of members that match but do not
  * understand it.
  *
  * For an event that went to all, the outcomes are fetched by a query afterwards. Another query asks only whether its signer is admitted.

@@ -1,7 +1,7 @@
 /**
  * Calls about a blob, to its read coordinators and to the nodes that read it.
  *
- * Every member can coordinate blobs, except agents of version 0.1. Those announce no version, so the others skip them.
+ * Every agent can coordinate blobs, unless it is outbound.
  */
 import { asPolycastError } from '../../../base/errors.ts'
 import type { Member } from '../../../cluster/membership/membership.ts'

@@ -11,7 +11,7 @@ const digest = z.string().regex(/^(?:(?:sha256|blake3):[0-9a-f]{64}|sha512:[0-9a
 
 /** Older builds of a blob that are named in one question. */
 export const MAX_OLDER = 16
-/** Agents of earlier versions refuse more than this many in `older`. The others are in `more`, which those agents ignore. */
+/** The field `older` has at most this many. The others are in `more`. */
 const MAX_FIRST_OLDER = 4
 
 /** A coordinator answers `blob.ask` after this time at the latest, ms. */

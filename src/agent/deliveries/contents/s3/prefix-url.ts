@@ -4,8 +4,7 @@
  *
  *   s3://BUCKET/PREFIX?at=URL [&times=1] [&holder=HASH] [&polycast-signer=MEMBER&polycast-grant=ID]
  *
- * With rules, or if the prefix may be empty, `at` is called `from`, and `choice` holds the deflated JSON of that choice. An owner of
- * version 0.2 refuses such a URL. Otherwise it would read the excluded objects.
+ * With rules, or if the prefix may be empty, `at` is called `from`, and `choice` holds the deflated JSON of that choice.
  *
  * Like a signature, the signer and the grant are left out of the source's key (source-key.ts).
  */

@@ -24,7 +24,7 @@ const sourceRecord = z.object({
   version: z.exactOptional(z.string().max(4096)),
   /** The source gave it without headers or a signature, and without rules. */
   isOpen: z.boolean(),
-  /** The rules with which a prefix gave it without a signature. `isOpen` is false then, because version 0.2 would drop them. */
+  /** The rules with which a prefix gave it without a signature. `isOpen` is false then. */
   openWith: z.exactOptional(rules),
   /** A seed has read the source for a member without a token, so its address is not one that only seeds may name. */
   isForMembers: z.exactOptional(z.boolean()),

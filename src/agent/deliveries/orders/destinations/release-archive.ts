@@ -3,7 +3,7 @@
  * docs/specs/18-releases.md §3.
  *
  * The replicas of a delivery write it, and not its coordinator, because in a secured cluster only seeds may write there. That also covers
- * the releases of older agents. Each replica writes all entries that it knows under its own name, so no writer overwrites another.
+ * the releases of early versions. Each replica writes all entries that it knows under its own name, so no writer overwrites another.
  *
  * An undo deploys what the history names, and any member can write a delivery's record. So a secured cluster archives only the orders whose
  * signer was allowed to give them.

@@ -161,7 +161,7 @@ export class ClusterDeliveries {
     const members = [this.#parts.calls.self, ...this.#parts.calls.others()]
     const images = order.steps?.images?.map((image) => image.name)
     const placed = { ...order, path: wantedPath(order) }
-    // Agents before 0.6.0 name several sources in the same way, but do not mark the order.
+    // A standing order from before 0.6.0 names several sources in the same way, but has no mark.
     const isCovered = (one: ShownOrder): boolean =>
       [one.attributes, order.attributes].some((attributes) => covers(placed, { ...one, attributes, path: wantedPath(one) }))
     const isSame = (one: ShownOrder): boolean =>
@@ -211,7 +211,7 @@ export class ClusterDeliveries {
     return (await Promise.all(urls)).flat()
   }
 
-  /** This node's orders without copies, such as dry runs and those of version 0.1. */
+  /** This node's orders without copies, such as dry runs. */
   #unlisted(listed: readonly { id: string }[], signer: OrderSigner | undefined): OrderRecord[] {
     const ids = new Set(listed.map(({ id }) => id))
     return [...this.#parts.ledger.orders.values()].filter(

@@ -38,7 +38,6 @@ const shown = z.object({
   sentBytes: bytes,
   notice: z.exactOptional(sentence),
   yielding: z.exactOptional(yieldingMembers),
-  /** Earlier versions leave it out. */
   validity: z.exactOptional(z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })),
   /** Set if `members` lacks the receipts from which the state follows. */
   outcome: z.exactOptional(

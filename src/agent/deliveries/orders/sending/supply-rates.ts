@@ -71,7 +71,6 @@ export class SupplyRates {
       }
       await tell(0)
     } catch (error) {
-      // An agent of version 0.1 does not know the call.
       const { message: reason } = asPolycastError(error)
       if (params.bytesPerSec > 0 && !over.aborted)
         log.warn(

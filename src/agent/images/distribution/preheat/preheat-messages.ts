@@ -17,7 +17,7 @@ const text = z.string().max(4096)
 const bytes = z.int().min(0)
 const milliseconds = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
 
-/** `images.bring`: the offer of a pull. A repeat asks for the progress. Version 0.2 omits `lead`, `attempt` and `remainingMs`. */
+/** `images.bring`: the offer of a pull. A repeat asks for the progress. */
 export type BringParams = Inferred<typeof bringParams>
 const bringParams = z.object({
   id,
@@ -67,7 +67,7 @@ const standing = z.object({
 export type StandingParams = Inferred<typeof standingParams>
 const standingParams = z.object({ id, attempt: z.exactOptional(bytes), standing })
 
-/** `images.leave`: the cancel of a pull. Version 0.2 sends only the id. */
+/** `images.leave`: the cancel of a pull. */
 export type LeaveParams = Inferred<typeof leaveParams>
 const leaveParams = z.object({ id, error: z.exactOptional(errorBody), lead: z.exactOptional(toldLead) })
 

@@ -27,7 +27,7 @@ interface Offered {
   readonly cancelRepeat: () => void
 }
 
-/** An offer is repeated this often, ms, because a receiver of version 0.2 forgets a pull in a restart, or after ten silent minutes. */
+/** An offer is repeated this often, ms, and asks for the progress. */
 const REPEAT_MS = 30_000
 /** With many members, repeats and progress reports are rarer. */
 const REPEAT_MS_PER_MEMBER = 20

@@ -123,7 +123,7 @@ export class SimulatedCluster implements BoardSources {
 
   registryBytes(name: string): Promise<RegistryBytes> {
     this.reads.registry++
-    // The other nodes answer as older agents do, without the figures of the cache.
+    // The other nodes answer without the figures of the cache.
     const own = { registryBytes: 900 * MIB, cacheBytes: 400 * MIB, cacheSavedBytes: 300 * MIB }
     return Promise.resolve({ engineBytes: 900 * MIB, ...(name === this.agent.name ? own : { registryBytes: 0 }) })
   }

@@ -20,7 +20,7 @@ const MIN_FULL_SHARE = 0.7
 
 export function lostFeedback({ witnesses, receiver, origin, ms }: Scene): Verdict | undefined {
   if (receiver === undefined || receiver.multicastBytes > 0 || origin === undefined) return undefined
-  // An older agent does not say whether it was answered. If the session sent nothing at all, another receiver's word is enough.
+  // If the session sent nothing at all, another receiver's word is enough.
   const unanswered = [receiver, ...(origin.multicast?.packets === 0 ? witnesses : [])].find((one) => one.isMulticastUnanswered === true)
   if (unanswered === undefined) return undefined
   return {
@@ -32,7 +32,7 @@ export function lostFeedback({ witnesses, receiver, origin, ms }: Scene): Verdic
       `${receiver.name} got ${bytesIn(receiver.receivedBytes, ms)} by the swarm instead`,
     ],
     figures: { bytes: receiver.receivedBytes, totalMs: ms },
-    advice: `Let unicast to UDP port 7949 (multicast-port) in at ${origin.name}, and run polycast doctor there. An agent before 0.6.0 needs its ephemeral ports open.`,
+    advice: `Let unicast to UDP port 7949 (multicast-port) in at ${origin.name}, and run polycast doctor there.`,
   }
 }
 

@@ -12,6 +12,6 @@ test("a witness's counts shrink by what compression has saved, and the bytes tha
   assert.deepEqual(onWire(witness), { ...witness, ...counts })
 })
 
-test('the counts of an older agent stay as they are', () => {
+test('counts without saved bytes stay as they are', () => {
   assert.deepEqual(onWire(PLAIN), PLAIN)
 })

@@ -108,7 +108,6 @@ export class OutgoingBundle extends LaneBundle {
 
   async #open(swarmId: string): Promise<void> {
     const { host, link, held, token } = this
-    // A receiver of an earlier version answers with an error.
     const isAccepted = await host.calls.ask(link, 'swarm.lanes', { swarmId, token }).catch(() => false)
     if (isAccepted !== true || this.isEnded) return this.end()
     const onUnread = (run: Run): void => void this.#session.readAndSend(link, run)

@@ -150,7 +150,7 @@ export class Links {
   async requestClose(ask: (link: Link, frames: number) => Promise<unknown>): Promise<boolean> {
     const links = [...this.#all].filter((link) => link.remote !== undefined && link.lane === undefined && link.pendingClose === undefined)
     for (const link of links) link.expectClose()
-    // The call fails if the link is closed as requested, or if the other end is an older agent.
+    // The call fails if the link is closed as requested.
     await Promise.allSettled(links.map((link) => ask(link, link.receivedFrames)))
     return this.#all.size + this.#visitors.size + this.#exits + this.#dialling.size === 0
   }

@@ -38,7 +38,7 @@ const tcp = z.object({
   /** The shortest round trip, and the usual one. They differ by the time that packets wait in queues. */
   minRttMs: amount,
   rttMs: amount,
-  /** The time during which the sender's socket buffer was the limit, and the receiver's window. Agents without lanes omit both. */
+  /** The time during which the sender's socket buffer was the limit, and the receiver's window. */
   sendBufferMs: optional(amount),
   receiveWindowMs: optional(amount),
 })
@@ -108,7 +108,7 @@ const multicast = z.object({
   /** Packets with data, and packets that made up for lost ones. */
   packets: amount,
   repairPackets: amount,
-  /** The receivers that were expelled because they could not keep up with the others. Older agents omit it. */
+  /** The receivers that were expelled because they could not keep up with the others. */
   outpaced: optional(z.array(nodeName).max(MAX_OUTPACED)),
 })
 
@@ -138,7 +138,7 @@ export const transferFacts = z.object({
   receivingMs: amount,
   /** The part of `receivingMs` in which chunks were missing and none came for seconds, after the first had come. */
   pausedMs: amount,
-  /** The part of `receivingMs` in which the thread did not run for seconds at a time. Older agents omit it. */
+  /** The part of `receivingMs` in which the thread did not run for seconds at a time. */
   frozenMs: optional(amount),
   isWhole: z.boolean(),
   receivedBytes: amount,
@@ -147,17 +147,16 @@ export const transferFacts = z.object({
   /** Bytes that were found on this disk, or rebuilt from an older layer. */
   reusedBytes: amount,
   sentBytes: amount,
-  /** The parts of `receivedBytes` and `sentBytes` that compression has kept off the links. Older agents omit it. */
+  /** The parts of `receivedBytes` and `sentBytes` that compression has kept off the links. */
   saved: optional(z.object({ receivedBytes: amount, sentBytes: amount })),
   /** The time during which the store's disk was far behind, or was syncing. */
   diskMs: amount,
   /** The time for writing the destination, after `receivingMs`. */
   placingMs: amount,
   cpu: cpu,
-  /** Missing if the agent is of a version without lanes. */
   lanes: optional(lanes),
   limits: z.array(limit).max(RATE_LIMIT_KINDS.length),
-  /** The limits on traffic with other sites. They are kept apart from `limits`, because older agents would reject their kinds there. */
+  /** The limits on traffic with other sites. */
   offsiteLimits: optional(z.array(limit).max(OFFSITE_LIMIT_KINDS.length)),
   /** The times during which the node held the transfer back, the longest first. Each has the mean rate of the other traffic, or 0. */
   yielded: optional(z.array(z.object({ to: z.enum(YIELD_CAUSES), ms: amount, bytesPerSec: amount })).max(YIELD_CAUSES.length)),
@@ -165,7 +164,7 @@ export const transferFacts = z.object({
   source: optional(source),
   /** Set on a node that sent by multicast. */
   multicast: optional(multicast),
-  /** Set on a receiver that heard a multicast session, and whose requests to join got no answer. Older agents omit it. */
+  /** Set on a receiver that heard a multicast session, and whose requests to join got no answer. */
   isMulticastUnanswered: optional(z.boolean()),
   /** If this node was the origin and chose between swarm and multicast, this is its last choice. */
   choice: optional(choice),

@@ -157,7 +157,7 @@ export class ContentMulticast {
     const bytesPerSec = this.#intake.isActive ? spareBytesPerSec(this.#session, 'down') : Infinity
     if (link === undefined || host.now() < this.#told.nextAt || Math.min(bytesPerSec, this.#told.bytesPerSec) === Infinity) return
     this.#told = { bytesPerSec, nextAt: Infinity }
-    // An older origin does not know the call, and any origin may be gone.
+    // The origin may be gone.
     const answer = await host.calls.ask(link, 'swarm.group-pace', { swarmId, bytesPerSec }).catch(() => ({ pauseMs: Infinity }))
     const { pauseMs, isHoldingUp } = Object(answer) as Record<keyof LimitAnswer, unknown>
     this.#told.nextAt = host.now() + Math.min(MAX_TELL_PAUSE_MS, typeof pauseMs === 'number' ? pauseMs : 0)

@@ -559,7 +559,7 @@ export class Session implements SessionState {
 
   async #tellPriority(link: Link, priority: Priority | undefined): Promise<void> {
     if (this.isEnded) return
-    // An older agent does not know the call, and any peer may be gone.
+    // The peer may be gone.
     const isHeard = await this.host.calls.ask(link, 'swarm.priority', { swarmId: this.swarmId, priority }).catch(() => undefined)
     if (isHeard === false) setTimeout(() => this.priorities.repeat(link), REPEAT_PRIORITY_MS).unref()
   }

@@ -158,7 +158,7 @@ export class NodeSharing implements SharingOutlet<Link> {
   askQueue(link: Link): void {
     this.#host.askQueue(link).then(
       (queueMs) => typeof queueMs === 'number' && this.#machine.toldQueue(link, queueMs),
-      () => undefined, // An older agent does not know the call, and any peer may be gone.
+      () => undefined, // The peer may be gone.
     )
   }
 
@@ -173,7 +173,7 @@ export class NodeSharing implements SharingOutlet<Link> {
   }
 
   tellPace(link: Link, pace: Limits): void {
-    // An older agent does not know the call, and any peer may be gone.
+    // The peer may be gone.
     this.#host.askPace(link, pace).catch(() => undefined)
   }
 

@@ -66,7 +66,7 @@ class ObjectUrls {
       for (const [offset, signature] of signatures.entries()) this.#renewed.set(first + offset, [query, signature])
       return true
     } catch {
-      return false // The order has ended, or its node is gone or too old. The store's refusal explains the failure.
+      return false // The order has ended, or its node is gone. The store's refusal explains the failure.
     }
   }
 }

@@ -64,7 +64,7 @@ export function refusalIn(body: string, headers: IncomingHttpHeaders, url: URL):
   return { words: `${ofSigner ?? otherCause(code, body, url)} (${code})`, isOfSigner: ofSigner !== undefined }
 }
 
-/** The words of the refusal in a `source-forbidden` or `source-not-found`; its status where the store, or an older node, gave none. */
+/** The words of the refusal in a `source-forbidden` or `source-not-found`; its status where the store gave none. */
 export function reasonOf({ params: { cause, status } }: PolycastError): string {
   return cause === undefined ? `it answered with HTTP ${status}` : String(cause).replace(/^: /, '')
 }

@@ -117,7 +117,7 @@ test('of older blobs that are all unlike the newer one, only the first is tried'
   assert.equal(await older(['mail', 'jobs'], false), 'none')
 })
 
-test('a question with many older blobs has only four in the list that earlier versions read', () => {
+test('a question with many older blobs has only four in its first list', () => {
   const question = { digest: blob('0'), older: ['1', '2', '3', '4', '5', '6'].map(blob) }
   const sent = differenceParams.parse(splitOlder(question))
   assert.equal(sent.older.length, 4)
