@@ -5,7 +5,7 @@
  *   * NAME TIME           revokes every certificate issued to NAME up to that time, as for a stolen machine
  *   replaced NAME TIME    says that the `*` line of this name and time is a replacement: another machine has taken the name
  *
- * A replacement takes two lines, because agents of earlier versions obey the first and pass both on. Revocations are never removed. Of
+ * A replacement takes two lines: one ends the earlier certificates, one says that none was stolen. Revocations are never removed. Of
  * replacements only the last one of each name is kept, and only while the certificates that it ends could still be used.
  */
 

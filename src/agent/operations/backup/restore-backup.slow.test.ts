@@ -174,7 +174,7 @@ test('open work and tokens for joining do not come back; history, names and toke
   await order('alone', { lead: { voters: ['a'] } })
   for (const inbound of [{ id: 'told', isAcknowledged: true }, { id: 'arriving' }, { id: 'placing', isPlacing: true }])
     await ledger.record({ t: 'inbound', inbound: inbound as unknown as InboundRecord })
-  await ledger.record({ t: 'get', get: { id: 'get', source: { kind: 'id', id: 'x' }, isFresh: false, createdAt: 1 } })
+  await ledger.record({ t: 'get', get: { id: 'get', source: { kind: 'id', id: 'x' }, isFresh: false, isAttended: false, createdAt: 1 } })
   await ledger.close()
   const records = await RecordStore.open(join(directory, 'records'))
   const put = (subject: string, key: string, value: unknown, isPinned = false): Promise<boolean> =>

@@ -213,8 +213,8 @@ export async function keepEnrolment(files: TrustFiles, enrolment: Enrolment, aut
 }
 
 /**
- * Whether the new certificate is worse than the present one. It is from an earlier authority if the seed has missed a rotation. It lacks
- * the fixed tags if the seed is of an earlier version.
+ * Whether the new certificate is worse than the present one. It is from an earlier authority if the seed has missed a rotation. One that
+ * lacks the fixed tags would widen this machine's rights.
  */
 async function isStepBack(files: TrustFiles, certificate: string): Promise<boolean> {
   const [present, authorities] = [await files.read('node.pem'), await files.read('authorities.pem')]

@@ -44,7 +44,7 @@ export type LinkMessage =
   | { readonly type: 'bye'; readonly reason: string }
   /** The other side sends the token back. */
   | { readonly type: 'ping' | 'pong'; readonly token: Uint8Array }
-  /** Acknowledges the bytes of chunks that have come over the connection. `at` is when the last of them came, in ms. Both are modulo 2³². */
+  /** Acknowledges the bytes of chunks that have come over the connection, the last of them `at` that time in ms. Both are modulo 2³². */
   | { readonly type: 'ack'; readonly bytes: number; readonly at: number }
 
 /** Whether frames of this type are a link's own. */

@@ -45,7 +45,7 @@ export async function prepareUndo(
   text: string,
   order: UndoOrder,
   { signer, signal }: { signer: OrderSigner | undefined; signal: AbortSignal },
-): Promise<{ record: Omit<OrderRecord, 'id' | 'createdAt' | 'timeoutMs'> & { source: { kind: 'id' } }; supply: Supply }> {
+): Promise<{ record: Omit<OrderRecord, 'id' | 'createdAt' | 'givenAt' | 'timeoutMs'> & { source: { kind: 'id' } }; supply: Supply }> {
   const { calls, cluster, guard } = parts
   const plan = await planOf(parts, text, order, signer)
   const { selector, undone, target, overruled } = plan

@@ -75,7 +75,7 @@ test('records survive a restart', async (t) => {
       isAcknowledged: false,
     },
   })
-  await first.record({ t: 'inbound-receipt', id: 'i1', receipt: receipt('n1') })
+  await first.record({ t: 'inbound-receipt', endedAt: 1, id: 'i1', receipt: receipt('n1') })
   const seen = JSON.stringify([[...first.orders], [...first.inbounds], [...first.gets]])
   await first.close()
 
@@ -187,7 +187,7 @@ test('a ledger that has lost its last records resumes nothing, because that work
   await first.record({ t: 'get', get: get('g1') })
   await first.record({ t: 'inbound', inbound: { id: 'd2', isPlacing: true, isAcknowledged: false } as never })
   const { size } = await stat(path)
-  await first.record({ t: 'inbound-receipt', id: 'd2', receipt: receipt('n1') })
+  await first.record({ t: 'inbound-receipt', endedAt: 1, id: 'd2', receipt: receipt('n1') })
   await first.close()
   await truncate(path, size)
   for (const _ of ['finds the damage', 'has kept the result']) {

@@ -115,7 +115,7 @@ export class LinkSeal {
     const socket = connect({
       ...target,
       secureContext: check.context(),
-      // The usual protocol is always offered too. Without it, an agent that lacks the purpose would end the handshake before showing its name.
+      // The usual protocol is always offered too. Without it, an agent that lacks the purpose would not get to show its name.
       ALPNProtocols: [...new Set([mayLeaveTls ? EXIT_PROTOCOL : PROTOCOLS[purpose], PROTOCOLS.link])],
       rejectUnauthorized: false,
       // Certificates name members, and not their addresses.
