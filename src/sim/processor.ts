@@ -2,7 +2,7 @@
  * The cores of a machine that several hosts share. Each host is a single-threaded process. It waits for its turn, reads the frames that
  * have arrived, and leaves the core when it is done or its slice is over.
  *
- * The costs were measured on real agents (docs/simulator.md). A turn costs more than a frame, so processes that have to wait work in
+ * The costs were measured on real agents (src/sim/README.md). A turn costs more than a frame, so processes that have to wait work in
  * larger, cheaper batches. A process that delivers nothing still takes a share of the cores.
  */
 

@@ -138,7 +138,7 @@ export const ROOMS: readonly Room[] = [
   },
   {
     folder: 'src/sim',
-    about: 'a virtual network, disk, processor and clock; scenarios of swarms, gossip and multicast with their checks (docs/simulator.md)',
+    about: 'a virtual network, disk, processor and clock; scenarios of swarms, gossip and multicast with their checks (src/sim/README.md)',
     mayImport: ['src/core'],
   },
   {

@@ -1,6 +1,6 @@
 /**
  * The promises of a delivery, checked against what the nodes do and not against the machines' own view. release-checks.ts has
- * those that span several orders. docs/simulator.md states the promises and their limits.
+ * those that span several orders. src/sim/README.md states the promises and their limits.
  */
 import type { Rollout } from '../../core/delivery/order.ts'
 import { isLoss } from '../../core/delivery/receipt.ts'

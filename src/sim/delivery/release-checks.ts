@@ -1,4 +1,4 @@
-/** The promises that span all orders to one destination, checked against the members' destinations. docs/simulator.md has their limits. */
+/** The promises that span all orders to one destination, checked against the members' destinations. src/sim/README.md has their limits. */
 import { contentOf } from './delivery-model.ts'
 import type { SimOrder } from './delivery-model.ts'
 import { FIRST_RELEASE, MemberDestination } from './member-destination.ts'

@@ -1,4 +1,4 @@
-/** The promises to the operator of a fleet, and the model of what each machine has to run. docs/simulator.md states them. */
+/** The promises to the operator of a fleet, and the model of what each machine has to run. src/sim/README.md states them. */
 import type { MemberReceipt } from '../../core/delivery/receipt.ts'
 import type { FinalState, WorldChecks } from '../delivery/delivery-checks.ts'
 import { contentOf, placeOf, type SimOrder } from '../delivery/delivery-model.ts'
