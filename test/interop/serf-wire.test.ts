@@ -6,6 +6,8 @@ import { MIB, sampleBytes, until } from '../testing/cluster.ts'
 import { PLAIN, RawPeer, recordOf, stream } from './testing/raw-peer.ts'
 import { MixedCluster, serfMissing, untilJoined, untilStatus, type AnyAgent, type PolycastAgent } from '../testing/serf-agents.ts'
 
+/** The fake member sends packets without having joined. Only an agent with this flag takes those. */
+const OPEN = ['--insecure']
 const FAKE_MEMBERS = 400
 const RANDOM_INPUTS = 200
 /** More than an agent grows under these inputs, and far less than the sizes that they claim. */
@@ -15,7 +17,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
   test('a suspected member refutes, and stays', async (t) => {
     const mixed = await MixedCluster.open(t)
     const s1 = await mixed.startSerf('s1')
-    const p1 = await mixed.startPolycast('p1', { join: [s1], flags: ['--log-level', 'debug'] })
+    const p1 = await mixed.startPolycast('p1', { join: [s1], flags: [...OPEN, '--log-level', 'debug'] })
     await untilJoined([s1, p1])
     const heard = await Promise.all([s1.follow(), p1.follow()])
     const peer = await RawPeer.open(t, 'raw')
@@ -36,7 +38,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
   test('pings are made for others; what is not answered is told', async (t) => {
     const mixed = await MixedCluster.open(t)
     const s1 = await mixed.startSerf('s1')
-    const p1 = await mixed.startPolycast('p1', { join: [s1] })
+    const p1 = await mixed.startPolycast('p1', { join: [s1], flags: OPEN })
     await untilJoined([s1, p1])
     const peer = await RawPeer.open(t, 'raw')
     const silent = await RawPeer.open(t, 'silent')
@@ -102,7 +104,7 @@ describe('messages between both kinds', { skip: serfMissing, concurrency: 3 }, (
   test('invalid messages do no harm', async (t) => {
     const mixed = await MixedCluster.open(t)
     const s1 = await mixed.startSerf('s1')
-    const p1 = await mixed.startPolycast('p1', { join: [s1] })
+    const p1 = await mixed.startPolycast('p1', { join: [s1], flags: OPEN })
     await untilJoined([s1, p1])
     const heard = await Promise.all([s1.follow(), p1.follow()])
     const before = p1.agent.rssBytes()

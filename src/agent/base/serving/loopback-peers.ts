@@ -2,8 +2,8 @@
  * Keeps other users of the machine out of an unsecured cluster on loopback. A member has all rights over the others, so an agent talks only
  * with programs of its own user and of root. Both ends check, so root's agent and another user's never meet.
  *
- * A system whose kernel names no users lets everybody in. A packet is judged by the socket at its source address, which a local program can
- * forge: it then gets no answer, and only gossip keys stop the packet itself.
+ * On a system whose kernel names no users, nobody is let in. A packet is judged by the socket at its source address, which a local program
+ * can forge. So gossip also checks a tag in each packet (`packet-tags.ts`).
  */
 import { remember } from '../../../core/lib/remember.ts'
 import { callerOf, isRootOrSelf, listenerOf, type Ends } from './peer-user.ts'
@@ -11,7 +11,8 @@ import { findSocket, type End, type FoundSocket } from './socket-table.ts'
 
 /** The reason that is given to a refused caller, and the one for a refused listener. */
 export const CALLER_REFUSED = 'without the option insecure, it takes only agents of its own user'
-export const LISTENER_REFUSED = "it is not this user's agent on this machine; secure the cluster, or set the option insecure"
+export const LISTENER_REFUSED =
+  "it is not this user's agent on this machine, or the system cannot tell; secure the cluster, or set the option insecure"
 
 /** The owner of a port is looked up again after this time. */
 const FRESH_MS = 250
@@ -66,5 +67,5 @@ function keyOf({ address, port }: End): string {
 }
 
 function isOwn(found: FoundSocket): boolean {
-  return typeof found === 'string' ? found === 'unknown' : isRootOrSelf(found.uid)
+  return typeof found !== 'string' && isRootOrSelf(found.uid)
 }

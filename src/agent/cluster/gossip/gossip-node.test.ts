@@ -1,12 +1,19 @@
 /** Gossip nodes in the test's own thread, with real sockets on loopback. */
 import assert from 'node:assert/strict'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { encodePacketMessage } from '../../../core/gossip/codec/memberlist-codec.ts'
+import type { PacketMessage } from '../../../core/gossip/codec/memberlist-messages.ts'
+import { composePacket } from '../../../core/gossip/codec/packet.ts'
+import { encodeSerfMessage } from '../../../core/gossip/codec/serf-codec.ts'
 import { hostFacts } from '../../operations/config/load.ts'
 import { resolveConfig } from '../../operations/config/resolve.ts'
 import { temporaryDirectory } from '../../transfer/store/testing/store-fixture.ts'
 import { until } from '../../base/testing/test-time.ts'
 import { gossipSettings } from '../../operations/config/worker-settings.ts'
+import { BARE } from './examination/stream-ping.ts'
 import { GossipNode } from './gossip-node.ts'
 import type { ArrivedReply, GossipReady, GossipWorkerEvent, OutgoingQuery } from './gossip-protocol.ts'
 
@@ -70,6 +77,26 @@ test('gossip nodes', async (t) => {
       abort.abort()
       await asking
       assert.deepEqual(replies.map(({ type, from }) => `${type} ${from}`).toSorted(), ['ack b', 'response b'])
+    })
+
+    await t.test('take no event and no news from a packet that any user could have sent, and still answer its ping', async (t) => {
+      const socket = createSocket('udp4')
+      t.after(() => socket.close())
+      const messages: PacketMessage[] = [
+        {
+          type: 'user',
+          bytes: encodeSerfMessage({ type: 'user-event', time: 50, name: 'forged', payload: Uint8Array.of(1), canCoalesce: false }),
+        },
+        { type: 'dead', incarnation: 1000, node: 'a', from: 'a' },
+        { type: 'ping', sequence: 7, node: 'b' },
+      ]
+      const packet = composePacket(messages.map(encodePacketMessage), BARE, false)
+      for (const bytes of [packet, Buffer.concat([Buffer.alloc(17, 0xf5), packet])]) {
+        socket.send(bytes, b.port, '127.0.0.1')
+        await once(socket, 'message')
+      }
+      b.node.gossipStats()
+      assert.doesNotMatch(JSON.stringify(b.events), /forged|"change":"(left|failed)"/)
     })
 
     await t.test('refuse orders that cannot be carried out', async () => {

@@ -153,11 +153,13 @@ export class GossipNode {
       maxStreamsIn: MAX_STREAMS_IN,
       maxStreamsOut: MAX_STREAMS_OUT,
       versionsOf: (node) => this.#driver?.machine.serf.versionsOf(node),
-      onInput: (input) => {
+      versionsAt: (endpoint) => this.#driver?.machine.serf.versionsAt(endpoint),
+      onInput: (input, isUnproven) => {
         if (!this.#isOnline || this.#retirement === 'closed' || options.isOutbound === true)
           return input.type === 'stream-opened' ? this.#sockets.carryOut({ ...input, type: 'refuse' }) : undefined
         const rest = this.#doctor.take(input)
-        if (rest !== undefined) this.#handle(rest)
+        if (rest !== undefined && isUnproven === true) this.#doctor.answerPings(rest)
+        else if (rest !== undefined) this.#handle(rest)
         // A node that has just joined through this node may expect to be known here, so the main thread is told promptly.
         if (input.type === 'stream-opened') this.#outbox.flushSoon()
       },

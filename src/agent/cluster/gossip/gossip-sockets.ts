@@ -36,6 +36,7 @@ import type { Keyring } from '../../../core/gossip/codec/keyring.ts'
 import type { SerfOptions } from '../../../core/gossip/serf/serf-types.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { aesGcm, randomNonce } from '../../base/keys/gossip-cipher.ts'
+import { KEY_REQUEST, PacketTags, untag, type PacketTagsOptions } from './packet-tags.ts'
 import { versionsWith } from './protocol-versions.ts'
 
 /** The machine's inputs from the network. */
@@ -60,7 +61,10 @@ export interface GossipSocketsOptions {
   readonly maxStreamsOut: number
   /** The protocol versions of a member. Packets carry a checksum if their receiver is known to understand one. */
   readonly versionsOf: (node: string) => readonly number[] | undefined
-  readonly onInput: (input: TransportInput) => void
+  /** With this function, unencrypted packets to loopback are tagged (`packet-tags.ts`). `isForOwnUser` needs it. */
+  readonly versionsAt?: PacketTagsOptions['versionsAt']
+  /** `isUnproven` is set for a packet that another user of this machine may have sent. */
+  readonly onInput: (input: TransportInput, isUnproven?: boolean) => void
   readonly onUnreadable: (from: string, kind: 'packet' | 'stream', reason: string) => void
 }
 
@@ -88,6 +92,7 @@ export class GossipSockets {
   readonly #isV6: boolean
   #packets: PacketSocket | undefined
   #packetPeers: PacketPeers | undefined
+  readonly #tags: PacketTags | undefined
   #server: Server | undefined
   /** Streams that this node opened, by the machine's number. */
   readonly #opened: Map<number, Socket> = new Map()
@@ -104,6 +109,9 @@ export class GossipSockets {
   constructor(options: GossipSocketsOptions) {
     this.#options = options
     this.#isV6 = options.bind.includes(':')
+    const { versionsAt, framing } = options
+    if (versionsAt !== undefined && framing.encryption?.isRequired !== true)
+      this.#tags = new PacketTags({ versionsAt, fetchKey: (from) => this.#fetchKey(from) })
   }
 
   /** The options that every machine on these sockets gets. `protocol` is the protocol number that it announces. */
@@ -161,7 +169,9 @@ export class GossipSockets {
     const bare = composePacket([plain], { ...framing, isCompressing: false }, false)
     // The padding is random, so that no layer can compress it.
     const padding = randomBytes(Math.max(0, bytes - bare.length))
-    const packet = composePacket([concatBytes([plain, padding])], { ...framing, isCompressing: false }, false)
+    const padded = composePacket([concatBytes([plain, padding])], { ...framing, isCompressing: false }, false)
+    // Every agent answers a ping without a tag, so the doctor needs to know nothing about its target. That answer has no tag either.
+    const packet = message.type === 'ping' || message.type === 'ack' ? padded : this.#tagged(to, padded)
     this.counters.packetsSent++
     this.counters.packetBytesSent += packet.length
     // A packet that cannot be sent simply counts as unanswered.
@@ -215,14 +225,40 @@ export class GossipSockets {
     this.counters.packetBytesReceived += bytes.length
     const endpoint = endpointOf(from.address, from.port)
     if (endpoint === undefined || this.#packetPeers?.mayTakeFrom(from) === false) return
-    const content = peelPacket(bytes, this.#options.framing)
+    const { framing, isForOwnUser } = this.#options
+    const tagged = untag(bytes)
+    this.#tags?.noteForm(endpoint, tagged)
+    const content = peelPacket(tagged.packet, framing)
     const errors = isWireError(content) ? [content] : content.errors
     if (errors.length > 0) {
       this.counters.unreadablePackets++
       this.#options.onUnreadable(formatAddress(from.address, from.port), 'packet', errors[0]!.message)
     }
     if (isWireError(content) || content.messages.length === 0) return
-    this.#options.onInput({ type: 'packet', from: endpoint, messages: content.messages })
+    const take = (isProven: boolean): void => {
+      if (this.#isClosed) return
+      if (isProven && this.#tags !== undefined) for (const one of content.messages) if (one.type === 'alive') this.#tags.noteRecord(one)
+      this.#options.onInput({ type: 'packet', from: endpoint, messages: content.messages }, !isProven)
+    }
+    if (isForOwnUser !== true || this.#tags === undefined || isEncrypted(tagged.packet, framing)) take(true)
+    else this.#tags.check(endpoint, tagged, take)
+  }
+
+  /** Encryption proves a packet's sender as well as a tag does. */
+  #tagged(to: Endpoint, packet: Uint8Array): Uint8Array {
+    return this.#tags === undefined || this.#options.framing.encryption?.isSending === true ? packet : this.#tags.wrap(to, packet)
+  }
+
+  #fetchKey(from: Endpoint): Promise<Uint8Array | undefined> {
+    return new Promise((resolve) => {
+      const socket = this.#connect(from, KEY_REQUEST, () => resolve(undefined))
+      if (socket === undefined) return
+      socket.on('close', () => resolve(undefined))
+      this.#decode(socket, false, (answer) => {
+        resolve(typeof answer !== 'string' && answer.type === 'ack' ? answer.payload?.slice() : undefined)
+        socket.destroy()
+      })
+    })
   }
 
   #send(to: Endpoint, node: string | undefined, messages: readonly PacketMessage[]): void {
@@ -231,7 +267,7 @@ export class GossipSockets {
     const parts = messages.map((message) => this.#encode(message))
     const room = packetRoom(this.#options.framing, hasChecksum, DEFAULT_PACKET_BYTES)
     for (const group of groupParts(parts, room)) {
-      const packet = composePacket(group, this.#options.framing, hasChecksum)
+      const packet = this.#tagged(to, composePacket(group, this.#options.framing, hasChecksum))
       this.counters.packetsSent++
       this.counters.packetBytesSent += packet.length
       this.#packets?.send(packet, to.port, this.#host(to), (error) => {
@@ -284,6 +320,8 @@ export class GossipSockets {
       this.#requests.delete(request)
     })
     this.#decode(socket, true, (message) => {
+      if (this.#tags !== undefined && typeof message !== 'string' && message.type === 'ping' && message.node === KEY_REQUEST.node)
+        return this.#answer(request, { type: 'ack', sequence: message.sequence, payload: this.#tags.key })
       if (typeof message !== 'string') return this.#options.onInput({ type: 'stream-opened', request, from, message })
       this.counters.unreadableStreams++
       this.#options.onUnreadable(formatAddress(ipText(from.address), from.port), 'stream', message)
@@ -380,7 +418,9 @@ export class GossipSockets {
       const result = decoder.push(bytes)
       if (result === undefined) return
       isDone = true
-      callback(isWireError(result) ? result.message : result)
+      if (isWireError(result)) return callback(result.message)
+      if (result.type === 'push-pull') for (const member of result.members) this.#tags?.noteRecord(member)
+      callback(result)
     })
   }
 }
@@ -388,6 +428,10 @@ export class GossipSockets {
 /** AES-GCM with these keys. The modes are those of the option gossip-encryption. */
 export function encryptionOf(keyring: Keyring, mode: 'required' | 'sent' | 'understood' = 'required'): Framing['encryption'] {
   return { keyring, cipher: aesGcm, nonce: randomNonce, version: 1, isSending: mode !== 'understood', isRequired: mode === 'required' }
+}
+
+function isEncrypted(packet: Uint8Array, { encryption, ...framing }: Framing): boolean {
+  return encryption !== undefined && !isWireError(peelPacket(packet, { ...framing, encryption: { ...encryption, isRequired: true } }))
 }
 
 function endpointOf(address: string, port: number): Endpoint | undefined {

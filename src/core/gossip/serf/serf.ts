@@ -161,6 +161,17 @@ export class SerfMachine {
     return this.#state.members.get(name)?.versions
   }
 
+  /** The protocol versions of the member at an endpoint. Of several members, one that is up counts, or else the last to change. */
+  versionsAt(endpoint: Endpoint): SerfMember['versions'] {
+    let found: Entry | undefined
+    for (const member of this.#state.members.values()) {
+      if (!sameEndpoint(member, endpoint)) continue
+      if (member.status === 'alive' || member.status === 'leaving') return member.versions
+      if (found === undefined || member.changedAt > found.changedAt) found = member
+    }
+    return found?.versions
+  }
+
   self(): SerfMember {
     return memberOf(this.#state.self)
   }

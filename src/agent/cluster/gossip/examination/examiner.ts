@@ -100,6 +100,17 @@ export class Doctor {
     return messages.length === input.messages.length ? input : messages.length === 0 ? undefined : { ...input, messages }
   }
 
+  /**
+   * Answers the pings in a packet that anybody on this machine may have sent. The machine must not, because its answer would have a tag.
+   * A forged ping could then get another member a valid ack with any sequence number.
+   */
+  answerPings(input: TransportInput): void {
+    if (input.type !== 'packet') return
+    for (const message of input.messages)
+      if (message.type === 'ping' && (message.node === '' || message.node === this.#options.self().name))
+        this.#options.sockets.sendPadded(input.from, { type: 'ack', sequence: message.sequence, payload: undefined }, 0)
+  }
+
   /** This node's answer to another node's doctor. */
   report(asker: string): Uint8Array {
     const member = this.#options.members().find(({ name }) => name === asker)
