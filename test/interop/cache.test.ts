@@ -11,6 +11,7 @@ import { test, type TestContext } from 'node:test'
 import { askedHeaders, isCredential } from '#src/agent/deliveries/cache/cache-headers.js'
 import type { Board } from '#src/agent/operations/board/board-data.js'
 import { MockHub, type HubFault } from '#src/agent/transfer/sources/testing/mock-hub.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, nextAddress, sampleBytes, sha256, until, type Agent, type CliResult } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { startShell } from '../testing/shell.ts'
@@ -131,7 +132,7 @@ test('real clients of the cache', async (all) => {
 })
 
 test(
-  'a member that cannot reach the upstreams installs through the seed, and another member installs while they are all down',
+  variation('a member that cannot reach the upstreams installs through the seed, and another member installs while they are all down'),
   needsClients('hf', 'pip', 'uv', 'npm', 'apt-get', 'micromamba'),
   async (t) => {
     const site = await openSite(t, true)
@@ -202,7 +203,7 @@ print(len(list(hub.list_repo_tree("team/model", recursive=True))))`
     assert.deepEqual([hub.xetCalls, servers.proxy.requests], [0, []])
   })
 
-  await all.test('get of an hf:// source reads the hub itself, although HF_ENDPOINT names the cache', async (t) => {
+  await all.test(variation('get of an hf:// source reads the hub itself, although HF_ENDPOINT names the cache'), async (t) => {
     hub.commit('team/direct', { 'config.json': '{}' })
     const before = hub.requests.length
     await assertGot(await run(t, a, 'polycast get hf://team/direct -o "$HOME/model"'), { 'model/config.json': '{}' })
@@ -226,7 +227,7 @@ print(len(list(hub.list_repo_tree("team/model", recursive=True))))`
   })
 
   await all.test(
-    'hf gets the right bytes from a hub that is slow, cut or busy, and an error for wrong ones',
+    variation('hf gets the right bytes from a hub that is slow, cut or busy, and an error for wrong ones'),
     needsClients('hf'),
     async (t) => {
       const faults: Record<string, () => HubFault | undefined> = {
@@ -265,7 +266,7 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     assertLeftOnce(servers.wheels.sentBytes(url), FILE_BYTES)
   })
 
-  await all.test('uv keeps a private index that a flag or the project names', needsClients('uv'), async (t) => {
+  await all.test(variation('uv keeps a private index that a flag or the project names'), needsClients('uv'), async (t) => {
     const own = await FileServer.start(t)
     publishWheel(own, own, 'shared', Buffer.from('private'))
     publishWheel(servers.pypi, servers.wheels, 'shared', Buffer.from('public'), '9.0')
@@ -339,7 +340,7 @@ async function withFaults(all: TestContext, site: Site): Promise<void> {
   const half = FILE_BYTES / 2
 
   await all.test(
-    'pip, uv, npm and apt get the right bytes after a cut and a 429',
+    variation('pip, uv, npm and apt get the right bytes after a cut and a 429'),
     needsClients('pip', 'uv', 'npm', 'apt-get'),
     async (t) => {
       const data = sampleBytes('shaky package', FILE_BYTES)
@@ -380,27 +381,31 @@ async function withFaults(all: TestContext, site: Site): Promise<void> {
     await assertGot(await curlAt(site, t, b, '/changing'), { file: last })
   })
 
-  await all.test('curl fails at an upstream that is always cut, always busy or lies about its length', needsClients('curl'), async (t) => {
-    const cases = [
-      { url: '/cut', bytes: FILE_BYTES, fault: { cutAt: half }, complaint: /curl: \((18|22|56)\)/ },
-      { url: '/busy', bytes: FILE_BYTES, fault: { status: 429 }, complaint: /429/ },
-      { url: '/short', bytes: FILE_BYTES, fault: { extraBytes: 1 }, complaint: /curl: \((18|22|56)\)/ },
-      { url: '/small-and-short', bytes: KIB, fault: { extraBytes: 1 }, complaint: /curl: \((18|22|56)\)/ },
-    ]
-    const tried = cases.map(async ({ url, bytes, fault, complaint }) => {
-      const data = sampleBytes(url, bytes)
-      files.put(url, data)
-      files.faults.set(url, () => fault)
-      assertFailed(await curlAt(site, t, a, url), complaint)
-      files.faults.delete(url)
-      await assertGot(await curlAt(site, t, b, url), { file: data })
-    })
-    await Promise.all(tried)
-  })
+  await all.test(
+    variation('curl fails at an upstream that is always cut, always busy or lies about its length'),
+    needsClients('curl'),
+    async (t) => {
+      const cases = [
+        { url: '/cut', bytes: FILE_BYTES, fault: { cutAt: half }, complaint: /curl: \((18|22|56)\)/ },
+        { url: '/busy', bytes: FILE_BYTES, fault: { status: 429 }, complaint: /429/ },
+        { url: '/short', bytes: FILE_BYTES, fault: { extraBytes: 1 }, complaint: /curl: \((18|22|56)\)/ },
+        { url: '/small-and-short', bytes: KIB, fault: { extraBytes: 1 }, complaint: /curl: \((18|22|56)\)/ },
+      ]
+      const tried = cases.map(async ({ url, bytes, fault, complaint }) => {
+        const data = sampleBytes(url, bytes)
+        files.put(url, data)
+        files.faults.set(url, () => fault)
+        assertFailed(await curlAt(site, t, a, url), complaint)
+        files.faults.delete(url)
+        await assertGot(await curlAt(site, t, b, url), { file: data })
+      })
+      await Promise.all(tried)
+    },
+  )
 }
 
 async function withKilledReader(all: TestContext, { agents, hub, run }: Site): Promise<void> {
-  await all.test('hf gets the right bytes although the node that reads the hub is killed', needsClients('hf'), async (t) => {
+  await all.test(variation('hf gets the right bytes although the node that reads the hub is killed'), needsClients('hf'), async (t) => {
     const weights = sampleBytes('killed', RESUMED_BYTES)
     hub.commit('team/killed', { 'killed.bin': weights })
     const { fault, resume } = stallAt(RESUMED_BYTES / 2)

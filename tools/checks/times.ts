@@ -20,7 +20,6 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/testbed/upgrade': 190,
   'test/storm/ssh/ssh-storm': 170,
   'test/testbed/ssh': 150,
-  'test/install/npm-tarball': 120,
   'test/testbed/ssh-deploy': 110,
   'test/interop/last-release': 110,
   'test/features/rights': 100,
@@ -66,6 +65,7 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/testbed/ssh-up': 50,
   'test/testbed/secured': 50,
   'test/testbed/doctor': 50,
+  'test/install/npm-tarball': 40,
   // The release tier.
   'test/kubernetes/chart (whole)': 900,
   'test/storm/ssh/ssh-storm (whole)': 800,

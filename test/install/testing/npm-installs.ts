@@ -10,7 +10,7 @@ import { runProgram } from '../../../tools/packaging/run-program.ts'
 import { BareHosts } from '../../testing/bare-hosts.ts'
 import { Cluster, until } from '../../testing/cluster.ts'
 import { Sender } from './sender.ts'
-import { copyWith, NEXT_VERSION, ROOT, VERSION } from './versions.ts'
+import { NEXT_VERSION, ROOT, smallCopy, VERSION } from './versions.ts'
 
 export const NPM_VERSIONS = ['10.9.11', '11.19.1'] as const
 const QUIETLY = ['--no-audit', '--no-fund', '--prefer-offline']
@@ -29,11 +29,7 @@ export const staged: string = path.join(scratch, 'staged')
 await stagePackage(ROOT, staged)
 const wholeTarball = await packTarball(staged, mkdtempSync(path.join(scratch, 'whole-')))
 
-// Installing the whole package is slow, because it has thousands of files. So most tests install a small package, with only the
-// bundled command and the addons that it loads.
-const dependencies = only(manifest.dependencies, (name) => name.startsWith('@napi-rs/'))
-const isOfCommand = (file: string): boolean => !/^(?:dist\/(?!bundle|dashboard)|docs\/(?!reference\/polycast\.1))/.test(file)
-const small = (version: string): Promise<string> => copyWith(staged, path.join(scratch, version), { version, dependencies }, isOfCommand)
+const small = (version: string): Promise<string> => smallCopy(staged, path.join(scratch, version), version)
 const [smallFirst, smallNext] = [await small(VERSION), await small(NEXT_VERSION)]
 const tarballs = [wholeTarball, await packTarball(smallNext, scratch)]
 const releases = await commitAll(mkdtempSync(path.join(scratch, 'releases-')))

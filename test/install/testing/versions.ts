@@ -26,3 +26,14 @@ export async function copyWith(
   await putFile(path.join(folder, 'package.json'), JSON.stringify({ ...manifest, ...changes }))
   return folder
 }
+
+/**
+ * Copies only the bundled command of a staged package, and keeps only the addons among its dependencies. The whole package has thousands
+ * of files, and takes minutes to install.
+ */
+export async function smallCopy(staged: string, folder: string, version: string): Promise<string> {
+  const all = await readJson<{ dependencies: object }>(path.join(staged, 'package.json'))
+  const dependencies = Object.fromEntries(Object.entries(all.dependencies).filter(([name]) => name.startsWith('@napi-rs/')))
+  const isOfCommand = (file: string): boolean => !/^(?:dist\/(?!bundle|dashboard)|docs\/(?!reference\/polycast\.1))/.test(file)
+  return copyWith(staged, folder, { version, dependencies }, isOfCommand)
+}
