@@ -51,7 +51,7 @@ export const NODE_OPTIONS = {
     kind: 'boolean',
     default: false,
     summary: 'allow addresses that other machines can reach, without any encryption',
-    doc: 'Lets a node outside a secured cluster use bind and advertise addresses beyond loopback. Secured nodes do not need it. All traffic is then unencrypted and unauthenticated: anybody who reaches the ports can read every content, join as a member and order deliveries. Use it only in networks where that is acceptable.',
+    doc: 'Lets a node outside a secured cluster use bind and advertise addresses beyond loopback. Secured nodes do not need it. On loopback it admits the agents of other users, and outside Linux any agent. All traffic is then unencrypted and unauthenticated: anybody who reaches the ports can read every content, join as a member and order deliveries. Use it only in networks where that is acceptable.',
   },
 } as const
 
