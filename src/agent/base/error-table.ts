@@ -635,6 +635,11 @@ export const ERRORS = {
         message: 'The program belongs to Kubernetes; upgrade it with helm upgrade.',
         advice: 'Leave such members out of --to.',
       },
+      // Only an agent of 0.6.0 answers this.
+      'old-node': {
+        message: "The agent's Node is too old to take upgrades; use polycast up --ssh, or install the new binary there.",
+        advice: 'Add --allow-upgrades to polycast up, and later upgrades work from here.',
+      },
       'no-executable': {
         message: 'None of the executables is for this machine, which needs one for {own}.',
         advice: 'Give polycast upgrade one executable for each processor.',

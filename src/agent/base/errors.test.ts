@@ -221,3 +221,7 @@ test('when a write fails and the closing of its file fails too, the error is tha
   const error = await write().catch((thrown: unknown) => thrown)
   assert.deepEqual([errnoOf(error), asPolycastError(error).code], ['ENOSPC', 'no-space'])
 })
+
+test('when an agent of 0.6.0 refuses an upgrade for its Node, the message says what to do', () => {
+  assert.match(deserialiseError({ code: 'upgrade-refused', params: { variant: 'old-node' } }).message, /Node is too old.*up --ssh/)
+})
