@@ -5,7 +5,7 @@
 import { withBase } from '@rspress/core/runtime'
 
 /** Specifications, decisions, benchmarks, the changelog and the pages for contributors. They come after the pages for users. */
-const BACKGROUND = /^\/(?:docs\/(?:specs|decisions|imports|simulator)|bench|test|ARCHITECTURE|CHANGELOG|CONTRIBUTING|STYLE)\b/
+const BACKGROUND = /^\/(?:docs\/(?:specs|decisions)|bench|src|test|ARCHITECTURE|CHANGELOG|CONTRIBUTING|STYLE)\b/
 /** The reference loses a point, so that a task page comes first where both match alike. */
 const REFERENCE = '/docs/reference/'
 const MAX_HITS_PER_PAGE = 3
