@@ -6,6 +6,7 @@ import path from 'node:path'
 import type { TestContext } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
 import { Cluster, hashOf, MIB, nextAddress, receiptOf, runCli, sampleBytes, sha256, until, type Agent } from '../../testing/cluster.ts'
+import { programOf, VERSION_0_6 } from './released-programs.ts'
 
 /** `main` is the program of the released version. It also secures the cluster. */
 export async function upgradeInPlace(t: TestContext, main: string): Promise<void> {
@@ -86,6 +87,17 @@ export async function upgradeInPlace(t: TestContext, main: string): Promise<void
       (await seed.delivery('standing')).members.some(({ name, receipt }) => name === 'late' && receipt?.status === 'done'),
     )
     assert.equal(textAt(late, 'motd'), 'welcome')
+  })
+
+  await t.test('the last release goes on with the directory, as after a failed trial', async () => {
+    await web.end('SIGTERM')
+    const { dataDirectory, address } = web
+    const flags = ['--tag', 'role=web']
+    const back = await cluster.start('web', { main: programOf(VERSION_0_6), dataDirectory, address, join: [seed], flags })
+    await until('it is back', async () => (await seed.members()).some(({ name, status }) => name === 'web' && status === 'alive'))
+    await run('send', source('image'), '--to', 'web', '--id', 'back')
+    assert.equal(receiptOf(await seed.delivery('back'), 'web').receivedBytes, 0)
+    assert.equal(textAt(back, 'app/current/version'), 'v1')
   })
 }
 
