@@ -108,7 +108,7 @@ function endlessText(): Uint8Array {
 const faults: { name: string; bytes: () => Uint8Array[]; reason: RegExp }[] = [
   { name: 'a frame before hello', bytes: () => [open()], reason: /before hello/ },
   { name: 'a hello that ends early', bytes: () => [frame(FRAME_TYPES.hello, new Uint8Array([1, 5, 65]))], reason: /hello/ },
-  { name: 'another version', bytes: () => [frame(FRAME_TYPES.hello, versioned(99))], reason: /version 99/ },
+  { name: 'another version', bytes: () => [hello().with(8, 99)], reason: /version 99/ },
   { name: 'hello twice', bytes: () => [hello(), hello()], reason: /hello/ },
   { name: 'a frame of unknown type', bytes: () => [hello(), headerOf(4, 200), new Uint8Array(4)], reason: /type 200/ },
   { name: 'a frame of 4 GiB', bytes: () => [hello(), headerOf(0xffffffff, FRAME_TYPES.data)], reason: /4294967295 bytes/ },
@@ -126,15 +126,6 @@ const faults: { name: string; bytes: () => Uint8Array[]; reason: RegExp }[] = [
     reason: /acknowledged/,
   },
 ]
-
-function versioned(version: number): Uint8Array {
-  const body = new Writer(64)
-  body.varint(version)
-  body.text('mallory')
-  body.text('127.0.0.1:1')
-  body.bytes(new Uint8Array(16))
-  return body.finish()
-}
 
 test(variation('a protocol violation is answered with a reason, and ends the connection'), async (t) => {
   const cluster = await Cluster.open(t)
