@@ -80,11 +80,13 @@ export class AgentTrust {
       node: { calls },
       onSeedRole,
     } = parts
-    const [{ CertificateRenewer }, { serveReachTrials }, { serveClock, lacksClock }] = await Promise.all([
-      import('./security/trust/certificate-renewer.ts'),
-      import('./security/trust/reach-trial.ts'),
-      import('./security/trust/member-clocks.ts'),
-    ])
+    const [{ CertificateRenewer }, { serveReachTrials }, { serveClock, lacksClock }, { serveSigningKeys, tellSigningKey }] =
+      await Promise.all([
+        import('./security/trust/certificate-renewer.ts'),
+        import('./security/trust/reach-trial.ts'),
+        import('./security/trust/member-clocks.ts'),
+        import('./security/trust/signing-keys.ts'),
+      ])
     serveReachTrials(calls, gossip, dataPlane)
     access.events.askTime = serveClock(calls, systemClock)
     access.events.askIsOld = (name) => lacksClock(calls, name)
@@ -107,6 +109,8 @@ export class AgentTrust {
         return { bind: isUnspecified(httpBind) || isLoopback(httpBind) ? undefined : httpBind, names: apiAliases }
       },
     })
+    serveSigningKeys(parts.node, renewer.issuer.files)
+    void tellSigningKey(parts.node, access.privateKey)
     context.onStop('trust', () => {
       renewer.close()
       return access.events.close()

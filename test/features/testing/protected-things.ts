@@ -59,7 +59,7 @@ export const THINGS: readonly Thing[] = [
     calls: words(`
       link.ping link.forward link.dial-back node.time site.share content.rates inventory.report inventory.retire inventory.tags trust.used
       swarm.head swarm.accuse swarm.probe swarm.pace swarm.queue swarm.priority swarm.group-pace swarm.lanes swarm.lanes-end swarm.parallel
-      swarm.share swarm.close payload.receipt`),
+      swarm.share swarm.close payload.receipt trust.signs`),
   },
   {
     thing: 'the services that full members give each other: clocks, addresses, figures, and public answers of registries and indexes',
@@ -164,7 +164,7 @@ export const THINGS: readonly Thing[] = [
     jobOf: ['member', ...READERS],
     secret: 'message',
     routes: lines('GET /v1/topics, GET /v1/topics/{topic}, GET /v1/streams, GET /live/{file}'),
-    calls: words('chain.read chain.values chain.segments chain.figures topic.fate topic.removals'),
+    calls: words('chain.read chain.values chain.segments chain.figures chain.key trust.key topic.fate topic.removals'),
   },
   {
     thing: 'the same topics and streams, to write',

@@ -36,6 +36,7 @@ export const CALL_RIGHTS = {
   'chain.values': 'both',
   'chain.segments': 'both',
   'chain.push': 'both',
+  'chain.key': 'both',
   'topic.fate': 'both',
   // Reports about itself, and the search for the layers of an ordered image.
   'delivery.receipt': 'makes',
@@ -48,6 +49,8 @@ export const CALL_RIGHTS = {
   'blob.ask': 'makes',
   'chain.keep': 'makes',
   'trust.used': 'makes',
+  'trust.signs': 'makes',
+  'trust.key': 'makes',
   'inventory.report': 'makes',
   'inventory.retire': 'makes',
   // Orders for it, and questions about itself.

@@ -66,6 +66,8 @@ const FEATURES = {
   retirements: 9,
   /** In a secured cluster it signs its replies to queries, so an unsigned reply in its name is forged. */
   'signed-replies': 9,
+  /** In a secured cluster it signs its topics and streams, checks those of others, and keeps the proofs of its copies. */
+  'signed-chains': 9,
 } as const
 
 /** An ability that older agents lack. */
