@@ -58,7 +58,7 @@ export interface AgentServices extends ReceiverServices {
 /** Opens the services. They do not answer other members until `start` is called. */
 export async function openAgentServices(context: AgentContext, parts: ServiceParts): Promise<AgentServices> {
   const { config, version } = context
-  const { dataPlane, gossip, access, destRoots } = parts
+  const { dataPlane, access, destRoots } = parts
   const decisions = decisionsOf(config, context.closing)
   const services = await openDeliveries(context, parts, decisions, async () => (await images.images()).kind)
   const { node, contents, deliveries } = services
@@ -73,7 +73,7 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
   const images = await startMirror(context, services, access, board)
   const cache = await startHttpCache(context, services, board)
   context.onStop('cache', () => cache?.close(config.shutdownTimeoutMs / 4))
-  const live = createLive(context, dataPlane, gossip, node)
+  const live = createLive(context, parts, node)
   context.onStop('topics and streams', () => live.close())
   return { ...services, decisions, uploads, images, cache, live, board, why: new WhyService(observed) }
 }
@@ -188,8 +188,8 @@ async function startHttpCache(
   })
 }
 
-function createLive(context: AgentContext, dataPlane: AgentDataPlane, gossip: GossipClient, { calls, time }: Node): LiveService {
+function createLive(context: AgentContext, { dataPlane, gossip, access }: ServiceParts, { calls, time }: Node): LiveService {
   const { dataDirectory, topicKeepMs, liveQuotaBytes: keepBytes } = context.config
   const node = { live: dataPlane.live, gossip: gossip.chains, calls, time, clock: systemClock, log: context.log('live') }
-  return new LiveService({ ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot })
+  return new LiveService({ ...node, dataDirectory, topicKeepMs, keepBytes, boot: systemUptime.boot, signer: access })
 }

@@ -5,10 +5,14 @@ import { request, type IncomingMessage } from 'node:http'
 import path from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { chainId } from '#src/agent/base/rights/member-limits.js'
+import { batchText } from '#src/agent/live/chains/chain-messages.js'
 import { connect } from '#src/cli/topics/index.js'
+import { tipAfter } from '#src/core/live/batch.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { listening, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
+import { thiefOf } from '../testing/stolen-certificate.ts'
 import {
   accountedUpTo,
   knowsListeners,
@@ -334,7 +338,7 @@ test('three agents and their topics', async (all) => {
   })
 })
 
-test('in a secured cluster topics need a token, and go by swarms as long events do', async (t) => {
+test('in a secured cluster topics need a token, go by swarms as long events do, and outlive their publisher with proofs', async (t) => {
   const cluster = await Cluster.open(t)
   const secured = new SecuredCluster(cluster)
   const a = await cluster.start('a', { dataDirectory: await secured.directory('a', 'seed') })
@@ -343,9 +347,27 @@ test('in a secured cluster topics need a token, and go by swarms as long events 
   await assert.rejects(publish(a, 'T', 'x'), /token-needed/)
   await shell(t, a, 'head -c 200000 /dev/urandom | polycast event long -')
   await until('the payload of the event has come', async () => (await b.contents()).some(({ state }) => state === 'complete'))
-  const running = await listening(t, b, 'T --count 300000 | tail -n 1')
-  await knowsListeners(a, 'T', 1)
-  await shell(t, a, 'seq 300000 | polycast pub T --lines')
-  assert.equal(await outputOf(running), 'T a 300000 300000\n')
-  await until('the swarm has brought some', async () => (await b.metric('polycast_live_swarm_bytes_total')) > 0)
+  // The second subscriber stays, so that its node keeps the parts.
+  const [running] = await Promise.all([listening(t, a, 'T --count 300000 | tail -n 1'), listening(t, a, 'T > /dev/null')])
+  await knowsListeners(b, 'T', 1)
+  await shell(t, b, 'seq 300000 | polycast pub T --lines')
+  assert.equal(await outputOf(running), 'T b 300000 300000\n')
+  await until('the swarm has brought some', async () => (await a.metric('polycast_live_swarm_bytes_total')) > 0)
+
+  // Of the last two batches, the first one has only its segment as a proof. The late member gets the key from the seed's records.
+  await shell(t, b, 'polycast pub T x --report; polycast pub T y --report; polycast pub K real --key k --report')
+  await b.end('SIGTERM')
+  const late = await cluster.start('late', { dataDirectory: await secured.directory('late'), join: [a] })
+  for (const topic of ['K', 'T']) await knowsPublishers(late, topic, 1)
+  assert.equal(await shell(t, late, 'polycast sub K --last-per-key --count 1'), 'real\n')
+  assert.equal(await shell(t, late, 'polycast sub T --from 300001 --count 1'), 'x\n')
+
+  await late.end('SIGTERM')
+  const call = await thiefOf(t, late, a)
+  const epoch = `${chainId('ghost', 'topic/K')}00000000`
+  const batch = { isStart: true, number: 0, firstSeq: 1, count: 1, time: 0, at: 0, ttlMs: 0, body: Uint8Array.of(2, 120) }
+  const head = { kind: 'topic', name: 'K', epoch, bornAt: 0, keepMs: 1e6, tip: tipAfter(batch), parts: [], isLive: false }
+  const values = { upTo: 1, generation: 0, lostBelow: 0 }
+  const offer = { publisher: 'ghost', head, tip: head.tip, now: 0, batches: [batchText(batch)], values, valueBytes: 0 }
+  assert.deepEqual(await call('chain.keep', offer), { isKept: false })
 })

@@ -14,6 +14,7 @@ export {
   encodeSeal,
   encodeSegment,
   growingId,
+  segmentMessage,
   signSeal,
   signSegment,
   type GrowingHeader,

@@ -13,6 +13,8 @@ export interface Value extends Pick<Batch, 'time' | 'at' | 'ttlMs'> {
   readonly key: string
   readonly seq: number
   readonly record: Uint8Array
+  /** A secured cluster keeps the value's hash here, once it has needed it. */
+  hash?: string | undefined
 }
 
 /** The facts of a table beside its values. */
@@ -23,6 +25,8 @@ export interface ValuesState {
   readonly generation: number
   /** Values below this sequence number may have been dropped for lack of room; 0 if none was. */
   readonly lostBelow: number
+  /** In a secured cluster a copy has the publisher's signature of its values. */
+  readonly seal?: string | undefined
 }
 
 /** Where a page begins: at the first value from `seq` on. Of a long value with that number, `skip` batches are left out. */
@@ -45,6 +49,9 @@ export class LastValues implements ValuesState {
   upTo = 1
   generation = 0
   lostBelow = 0
+  seal: string | undefined
+  /** The latest time for which expired values were dropped. */
+  droppedAt = 0
   /** By key, oldest first. */
   readonly #values: Map<string, Value> = new Map()
   readonly #maxBytes: number
@@ -72,7 +79,7 @@ export class LastValues implements ValuesState {
   }
 
   get state(): ValuesState {
-    return { upTo: this.upTo, generation: this.generation, lostBelow: this.lostBelow }
+    return { upTo: this.upTo, generation: this.generation, lostBelow: this.lostBelow, ...(this.seal !== undefined && { seal: this.seal }) }
   }
 
   get(key: string): Value | undefined {
@@ -82,6 +89,15 @@ export class LastValues implements ValuesState {
   /** All values, also expired ones, oldest first. */
   all(): Value[] {
     return [...this.#values.values()]
+  }
+
+  /** A table with the same values, which later changes of this one leave as it is. */
+  clone(): LastValues {
+    const copy = Object.assign(new LastValues(this.#maxBytes), this.state, { droppedAt: this.droppedAt })
+    for (const [key, value] of this.#values) copy.#values.set(key, value)
+    copy.#bytes = this.#bytes
+    copy.#lasting = this.#lasting
+    return copy
   }
 
   /** Takes the next batch of the log or of a page. Messages below `upTo` are left out, so a batch may come again. */
@@ -96,7 +112,7 @@ export class LastValues implements ValuesState {
         found.set(keyText(body, reader.keyStart, reader.payloadStart), [seq, reader.start, reader.end])
     for (const [key, [seq, start, end]] of [...found].toSorted((a, b) => a[1][0] - b[1][0])) {
       // A view would keep the whole batch in memory.
-      const value = { key, seq, time, at, ttlMs, record: copyBytes(body.subarray(start, end)) }
+      const value = { key, seq, time, at, ttlMs, record: copyBytes(body.subarray(start, end)), hash: undefined }
       this.#remove(key)
       this.#values.set(key, value)
       this.#count(value, 1)
@@ -122,14 +138,16 @@ export class LastValues implements ValuesState {
   }
 
   dropExpired(now: number): void {
+    this.droppedAt = Math.max(this.droppedAt, now)
     for (const value of this.#values.values()) if (isExpired(value, now)) this.#remove(value.key)
   }
 
   /** Takes the state of the table that this one is a copy of, once all its pages are added. */
-  adopt({ upTo, generation, lostBelow }: ValuesState): void {
+  adopt({ upTo, generation, lostBelow, seal }: ValuesState): void {
     if (lostBelow > this.lostBelow) for (const value of this.#values.values()) if (value.seq < lostBelow) this.#remove(value.key)
     this.upTo = Math.max(this.upTo, upTo)
     this.generation = generation
+    this.seal = seal
     this.lostBelow = Math.max(this.lostBelow, lostBelow)
   }
 

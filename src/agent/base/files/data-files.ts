@@ -63,6 +63,7 @@ export const DATA_FILES: readonly DataFileRow[] = [
     holds: 'the positions and holders of named subscriptions, and the epochs that this node has seen' },
   { ...CHAINS, paths: ['chains/values/CHAIN'], holds: "the retained values of this node's topics", backup: 'single' },
   { ...CHAINS, paths: ['chains/held/CHAIN'], holds: "copies of other nodes' retained values" },
+  { paths: ['chains/keys'], holds: 'the public keys of other publishers', deletion: 'yes: they are asked for again' },
   { ...CHAINS, paths: ['chains/bookmarks', 'chains/writers', 'chains/written'], holds: "subscribers' bookmarks, the last request of each writer, and the length of each own chain" },
   { ...CHAINS, paths: ['chains/original'], holds: 'a mark that tells these files from a copy of them' },
   { ...STORE, paths: ['journal'], holds: "the list of the store's contents", backup: 'store' },

@@ -3,14 +3,14 @@
  * Many get a notice over the broadcast trees.
  * Its replicator gives two more nodes a topic's retained values, in case the publisher goes down (docs/specs/16-chains.md §5, §11).
  */
-import { concatBytes, fromHex } from '../../../core/lib/bytes.ts'
-import { encodeBatch, type Batch } from '../../../core/live/batch.ts'
+import type { Batch } from '../../../core/live/batch.ts'
 import type { LastValues } from '../../../core/live/last-values.ts'
 import { pause } from '../../base/waiting.ts'
 import { asPolycastError } from '../../base/errors.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import type { Progress, PushParams } from './chain-messages.ts'
 import { CHAIN_PUSH } from './chain-messages.ts'
+import { encodeNotice } from './notices.ts'
 import { Replicator, type Copies } from './replicator.ts'
 
 /** How many of the other listening nodes have some messages, and which of them do not. */
@@ -92,10 +92,12 @@ export class Audience {
       for (const node of this.#listeners) void this.#pushFrom(node, batches[0]!.number)
       return
     }
-    const epoch = fromHex(this.#chain.head.epoch)!
+    const { calls, proofs } = this.#host
+    const needsPlain = proofs === undefined || this.#listeners.values().some((node) => !calls.supports(node, 'signed-chains'))
     for (const batch of batches) {
-      const notified = this.#host.gossip.notify(concatBytes([epoch, encodeBatch(batch)]))
-      this.#chain.note(notified, 'batch-not-broadcast', 'a batch was not broadcast')
+      proofs?.signBatches(this.#chain, [batch])
+      if (proofs !== undefined) this.#notify(batch, proofs.of(batch))
+      if (needsPlain) this.#notify(batch)
     }
   }
 
@@ -139,6 +141,11 @@ export class Audience {
     this.#replicator.close()
   }
 
+  #notify(batch: Batch, proof?: string): void {
+    const notified = this.#host.gossip.notify(encodeNotice(this.#chain.head.epoch, batch, proof))
+    this.#chain.note(notified, 'batch-not-broadcast', 'a batch was not broadcast')
+  }
+
   /** Holders that listen to a flowing chain get it anyway. They are called at its next pause, unless it has values of keys. */
   #isKeptBySwarm(holders: readonly string[]): boolean {
     const { head, tip } = this.#chain
@@ -163,8 +170,8 @@ export class Audience {
 
   /** Returns the number of the tip that the node was told, or undefined if the call failed. */
   async #push(node: string, number: number): Promise<number | undefined> {
-    const { tip, batches } = await this.#progressFrom(number)
-    return (await this.#call(node, { head: this.#chain.head, tip, batches })) ? tip.number : undefined
+    const { tip, batches, proofs } = await this.#progressFrom(number)
+    return (await this.#call(node, { head: this.#chain.head, tip, batches, proofs })) ? tip.number : undefined
   }
 
   /** If the disk fails, only the tip is given. A node gets the error when it asks for the batches. */

@@ -127,9 +127,9 @@ export class Directory {
   /** The nodes that may hold a copy of a topic's retained values, the likeliest first. This node may be among them. */
   replicas(publisher: string, { name }: Named): string[] {
     const all = [...this.candidates(publisher, name).all()].map((node) => ({ name: node }))
-    return rendezvousOrder(all, `${publisher} ${name}`)
-      .slice(0, ASKED_HOLDERS)
-      .map((one) => one.name)
+    const ranked = rendezvousOrder(all, `${publisher} ${name}`).map((one) => one.name)
+    const withProofs = ranked.values().filter((node) => this.keepsProofs(node))
+    return [...new Set([...ranked.slice(0, ASKED_HOLDERS), ...withProofs.take(ASKED_HOLDERS)])]
   }
 
   /** The nodes among which the holders of a topic are chosen. */
@@ -146,6 +146,11 @@ export class Directory {
     const calls = this.#calls
     const member = calls.member(node)
     return (member === undefined || canServeAll(member)) && (node === calls.selfName || (this.isUp(node) && calls.isAgent(node)))
+  }
+
+  /** Whether a node keeps the proofs of a copy. Readers of a secured cluster cannot use a copy without them. */
+  keepsProofs(node: string): boolean {
+    return this.#calls.supports(node, 'signed-chains')
   }
 
   listed(publisher: string, named: Named): Listed | undefined {

@@ -7,7 +7,7 @@ import { decodeBatch, encodeBatch, type Batch } from '../../../core/live/batch.t
 import type { Clear } from '../../../core/live/clears.ts'
 import { streamProblem, topicProblem } from '../../../core/live/topic-names.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
-import { bytes as whole, nothing, ticket } from '../../cluster/calls/call-fields.ts'
+import { bytes as whole, nodeName, nothing, ticket } from '../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../base/inferred.ts'
 
@@ -18,17 +18,18 @@ export const epoch = z.string().regex(/^[0-9a-f]{20}$/)
 const tip = z.object({ number: whole, seq: whole, start: whole, time: whole })
 const numbering = z.object({ number: whole, breaks: whole, targetSeconds: whole })
 
-/** A part that its swarm hands out. The next part is named before it has a first batch. */
-export type SharedPart = Inferred<typeof parts>[number]
-const parts = z.array(z.object({ ticket, firstBatch: optional(whole) })).max(4)
+/** A part that its swarm hands out. The next part is named before it has a first batch. A secured cluster signs it (§12). */
+export type SharedPart = Inferred<typeof part>
+const part = z.object({ ticket, firstBatch: optional(whole), signature: optional(z.string().max(128)) })
+const parts = z.array(part).max(4)
 
 /** The batch to read on from, and the first message that is wanted. That message may be gone. */
 export type Place = Inferred<typeof place>
 const place = z.object({ number: whole, seq: whole })
 
-/** How far a chain is, the publisher's time as the sender knows it, and batches in base64. */
+/** How far a chain is, the publisher's time as the sender knows it, and batches in base64. See `packed` for their proofs. */
 export type Progress = Inferred<z.ZodObject<typeof progress>>
-const progress = { tip, now: z.number(), batches: z.array(z.string()) }
+const progress = { tip, now: z.number(), batches: z.array(z.string()), proofs: z.array(z.string().nullable()).optional() }
 
 /** All that a publisher says about one of its chains. */
 export type Head = Inferred<typeof head>
@@ -85,7 +86,7 @@ const readResult = z.nullable(
     /** With a place from the publisher: the parts of its head, which gossip may bring only later. */
     open: optional(parts),
     /** The part that the batches are from, if enough of it is left that its swarm is worth joining. */
-    part: optional(z.object({ ticket, firstBatch: whole })),
+    part: optional(part),
   }),
 )
 
@@ -95,7 +96,7 @@ const pushParams = z.object({ ...progress, head, confirm: optional(whole) })
 
 const key = z.string().min(1).max(255)
 const pageStart = z.object({ seq: whole, skip: whole })
-const valuesState = z.object({ upTo: whole, generation: whole, lostBelow: whole })
+const valuesState = z.object({ upTo: whole, generation: whole, lostBelow: whole, seal: z.string().max(256).optional() })
 
 /** The clears of a chain that a node carries. */
 export const clears: z.ZodType<Clear[]> = z.array(z.object({ key: optional(key), below: whole, isLast: z.boolean() }))
@@ -114,9 +115,12 @@ const keepParams = z.object({
   valueBytes: whole,
 })
 
-/** `chain.values`: gives a page of the values of a topic's keys, from `start` on and below the sequence number `end`. */
+/**
+ * `chain.values`: gives a page of the values of a topic's keys, from `start` on and below the sequence number `end`.
+ * With `isSealed` the publisher signs its table, and gives all pages from the table as it was at the first one.
+ */
 export type ValuesParams = Inferred<typeof valuesParams>
-const valuesParams = z.object({ epoch, start: pageStart, end: optional(whole) })
+const valuesParams = z.object({ epoch, start: pageStart, end: optional(whole), isSealed: optional(z.literal(true)) })
 
 export type ValuesResult = NonNullable<Inferred<typeof valuesResult>>
 const valuesResult = z.nullable(
@@ -177,4 +181,6 @@ export const CHAIN_CLEAR = nodeCall('chain.clear', clearParams, nothing)
 export const CHAIN_READ = nodeCall('chain.read', readParams, readResult)
 export const CHAIN_PUSH = nodeCall('chain.push', pushParams, nothing)
 export const CHAIN_SEGMENTS = nodeCall('chain.segments', z.object({ epoch }), numbering.nullable())
+/** Gives the certificate of a publisher: the node's own, or one that it has saved. */
+export const CHAIN_KEY = nodeCall('chain.key', z.object({ name: nodeName }), z.string().max(65_536).nullable())
 export const CHAIN_FIGURES = nodeCall('chain.figures', nothing, figuresResult)

@@ -24,6 +24,7 @@ import {
   type Where,
 } from './chain-messages.ts'
 import type { Directory } from './chain-directory.ts'
+import { packed, type Proofs } from './signing/proofs.ts'
 import { Window, type WindowBudget } from './window.ts'
 
 /** The ways by which batches come to a node. */
@@ -39,6 +40,8 @@ export interface ChainHost {
   readonly time: Pick<Clock, 'now'>
   readonly log: ServiceLog
   readonly budget: WindowBudget
+  /** Undefined in an unsecured cluster. */
+  readonly proofs: Proofs | undefined
   /** The most disk that one chain takes. */
   readonly keepBytes: number
   /** The part of that which this node's copy of a chain's retained values takes. */
@@ -56,6 +59,8 @@ export interface Stored {
 
 /** Bytes that each batch adds to an answer, for its head and the JSON around it. */
 const BATCH_OVERHEAD_BYTES = 64
+/** The proofs of one answer. With its batches in base64 they fit one call. */
+const MAX_PROOF_BYTES = 192 * 1024
 /** A key frame or a segment's end is looked for this many pieces back, which is about five minutes. */
 const MAX_GROUP_BATCHES = 3000
 
@@ -98,6 +103,9 @@ export abstract class Chain {
   /** The first batch from a number on that should be on the disk. */
   protected abstract stored(number: number): Stored | undefined
 
+  /** Gives batches of this node the proofs that they lack, where it can. */
+  protected abstract prove(batches: readonly Batch[], proofs: Proofs): Promise<void> | void
+
   /** The steady time from which no batch is known to be gone. */
   protected get wholeFrom(): number {
     return this.head.bornAt
@@ -123,7 +131,7 @@ export abstract class Chain {
   async serve(where: ReadParams['where']): Promise<ReadResult> {
     const { tip } = this
     if (!('number' in where)) return { tip, place: await this.find(where), now: this.now(), batches: [] }
-    const batches: string[] = []
+    const batches: Batch[] = []
     let bytes = 0
     for (
       let batch = await this.held(where.number);
@@ -132,9 +140,14 @@ export abstract class Chain {
     ) {
       bytes += batch.body.length + BATCH_OVERHEAD_BYTES
       if (bytes > MAX_BATCH_BYTES && batches.length > 0) break
-      batches.push(batchText(batch))
+      batches.push(batch)
     }
-    return { tip, now: this.now(), batches }
+    const { proofs } = this.host
+    if (proofs === undefined || batches.length === 0) return { tip, now: this.now(), batches: batches.map(batchText) }
+    await this.prove(batches, proofs)
+    let proofBytes = 0
+    const told = packed(batches.map((batch) => proofs.of(batch))).filter((proof) => (proofBytes += proof?.length ?? 0) <= MAX_PROOF_BYTES)
+    return { tip, now: this.now(), batches: batches.slice(0, Math.max(1, told.length)).map(batchText), proofs: told }
   }
 
   /** Hands over the batches that are left, from a number on up to the present tip. */

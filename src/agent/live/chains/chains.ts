@@ -1,7 +1,6 @@
 /** All chains of a node: those that it publishes, its copies of others, and the answers to other nodes' calls. */
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { toHex } from '../../../core/lib/bytes.ts'
 import type { Numbering } from '../../../core/live/segmenter.ts'
 import { BusyInterval } from '../../base/time/busy-interval.ts'
 import { explainError } from '../../base/errno.ts'
@@ -9,7 +8,6 @@ import { fail } from '../../base/errors.ts'
 import { Listeners } from '../../base/listeners.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import {
-  batchesOf,
   type ChainFigures,
   type ClearParams,
   type KeepParams,
@@ -22,17 +20,22 @@ import {
 import { Directory, keyOf, type Listed, type Named } from './chain-directory.ts'
 import { HeldCopies, type HeldFiles } from './held-copies.ts'
 import { KeptTable } from './kept-table.ts'
+import { decodeNotice } from './notices.ts'
 import { isCopied, markAsOriginal } from './original-mark.ts'
 import { OwnChain } from './own-chain.ts'
 import { newRecord, noteWritten, recover, type ChainRecord, type OwnHost } from './own-parts.ts'
 import { PendingClears, type Pending } from './pending-clears.ts'
+import { Proofs } from './signing/proofs.ts'
+import { PublisherKeys, type SavedKey, type Signer } from './signing/publisher-keys.ts'
 import { Replica } from './replica.ts'
 import { Retained } from './retained-values.ts'
 import { ValueFiles } from './value-files.ts'
 import { ValueSpace } from './value-space.ts'
 import { WindowBudget } from './window.ts'
 
-export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received' | 'heldBytes'> {
+export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received' | 'heldBytes' | 'proofs'> {
+  /** Undefined in an unsecured cluster. */
+  readonly signer?: Signer | undefined
   readonly dataDirectory: string
   readonly boot: string
   /** How long messages of topics are kept. */
@@ -44,7 +47,6 @@ const MAX_OWN_CHAINS = 1000
 /** The figures of this many chains fit into one answer. */
 const MAX_FIGURES = 5000
 const SWEEP_MS = 2000
-const EPOCH_BYTES = 10
 /** The list of parts is rewritten from this length on, so it stays small beside the smallest quota. */
 const LONG_RECORDS_BYTES = 64 * 1024
 
@@ -82,8 +84,8 @@ export class Chains {
         else if (chain.publisher === node) chain.publisherChanged()
     })
     host.gossip.notices.add((bytes) => {
-      const replica = this.#replica(toHex(bytes.subarray(0, EPOCH_BYTES)))
-      replica?.take(batchesOf([bytes.subarray(EPOCH_BYTES)]), 'broadcast')
+      const notice = decodeNotice(bytes)
+      void this.#replica(notice.epoch)?.hearNotice(notice)
     })
   }
 
@@ -98,6 +100,9 @@ export class Chains {
     await valueFiles.open()
     const home = `${options.calls.selfName} ${(await stat(options.dataDirectory)).ino}`
     const received = { swarm: 0, broadcast: 0, push: 0, request: 0 }
+    const { signer } = options
+    const keys = signer && (await KeptTable.open<SavedKey>(join(options.dataDirectory, 'chains', 'keys')))
+    const directory = new Directory(options)
     const host: OwnHost = {
       ...options,
       records,
@@ -106,7 +111,8 @@ export class Chains {
       heldBytes: (epoch) => heldFiles.bytesOf(epoch),
       home,
       received,
-      directory: new Directory(options),
+      directory,
+      proofs: signer && keys && new Proofs(signer, new PublisherKeys({ ...options, directory }, signer, keys)),
       budget: new WindowBudget(),
     }
     const found = [...records.values.values()]
@@ -173,7 +179,7 @@ export class Chains {
 
   /** This node's copy of a listed chain. */
   copyOf({ publisher, head }: Listed): Chain {
-    const chain = this.#all.get(head.epoch) ?? this.#newReplica({ publisher, head })
+    const chain = this.#all.get(head.epoch) ?? new Replica(this.host, publisher, head, () => this.#held.get(head.epoch))
     this.#all.set(head.epoch, chain)
     this.#sweeping.wake()
     return chain
@@ -194,6 +200,7 @@ export class Chains {
   async read({ epoch, where }: ReadParams): Promise<ReadResult | null> {
     const copy = this.#all.has(epoch) ? undefined : this.#held.get(epoch)
     const chain = copy === undefined ? this.#all.get(epoch) : this.copyOf(copy)
+    if (chain instanceof Replica) await chain.hearCopy()
     if (chain === undefined || (chain instanceof Replica && chain.peek(chain.tip.number - 1) === undefined && !('number' in where)))
       return null
     if (!(chain instanceof OwnChain)) return chain.serve(where)
@@ -217,12 +224,18 @@ export class Chains {
   /** Answers `chain.keep`. Another holder's offer counts only while the publisher is down. */
   async keep(params: KeepParams, from: string): Promise<{ isKept: boolean }> {
     const { publisher } = params
+    const { directory, proofs } = this.host
+    if (from !== publisher && directory.isUp(publisher)) return { isKept: false }
+    // A holder of 0.6.0 has no proofs. It repeats its offer until it is told that the copy is here.
+    if (from !== publisher && proofs !== undefined && !(await proofs.admitsOffer(params)))
+      return { isKept: (this.#held.get(params.head.epoch)?.tip.number ?? -1) >= params.tip.number }
     if (this.#isClosed) throw fail('shutting-down', {})
-    if (from !== publisher && this.host.directory.isUp(publisher)) return { isKept: false }
+    // The key is saved now, because the seeds may be down when the copy is needed.
+    void proofs?.keys.of(params)
     this.#hear(params, publisher)
     const isKept = await this.#held.take(params, from)
     // A copy may outlive all nodes that have carried its clears so far, so the new holder carries them too.
-    const clears = from === publisher ? [] : this.host.directory.clears(params.head)
+    const clears = from === publisher ? [] : directory.clears(params.head)
     if (clears.length > 0) await this.#pending.add({ publisher, name: params.head.name, epoch: params.head.epoch, clears })
     return { isKept }
   }
@@ -251,6 +264,7 @@ export class Chains {
     for (const chain of this.#all.values()) if (chain instanceof Replica) chain.close()
     await Promise.all([...this.#own.values()].map((chain) => chain.close(false)))
     await Promise.all([this.host.records.close(), this.host.written.close(), this.#held.close(), this.#pending.close()])
+    await this.host.proofs?.keys.close()
   }
 
   #begin(record: ChainRecord): OwnChain {
@@ -260,14 +274,6 @@ export class Chains {
     this.#sweeping.wake()
     chain.announce()
     return chain
-  }
-
-  /** A replica begins with the last batch, if this node holds a copy of it. */
-  #newReplica({ publisher, head }: Listed): Replica {
-    const replica = new Replica(this.host, publisher, head)
-    const copy = this.#held.get(head.epoch)
-    if (copy !== undefined) replica.hear(copy, 'request')
-    return replica
   }
 
   #hear(params: PushParams, publisher: string): Replica {
@@ -312,6 +318,7 @@ export class Chains {
       } else if (chain.isSpent) this.#expire(chain)
     }
     this.#held.sweep()
+    this.retained.sweep()
     this.#pending.sweep()
   }
 }

@@ -4,9 +4,11 @@ import type { Batch } from '../../../core/live/batch.ts'
 import type { FollowedPart } from '../../transfer/data-plane/live/live-plane.ts'
 import type { Chain, ChainHost, Stored } from './chain.ts'
 import { batchesOf, type SharedPart } from './chain-messages.ts'
+import { partProof, type Proofs } from './signing/proofs.ts'
 
 interface Part {
   readonly id: string
+  readonly shared: SharedPart
   /** Undefined until the head or a batch reveals it. */
   firstBatch: number | undefined
   fromChunk: number
@@ -43,8 +45,13 @@ export class FollowedParts {
     )
   }
 
+  has({ ticket }: SharedPart): boolean {
+    return this.#parts.has(ticket.swarmId)
+  }
+
   /** Joins the swarm of a part for the batches from a number on, unless it was joined before. */
-  follow({ ticket, firstBatch }: SharedPart, from: number): void {
+  follow(shared: SharedPart, from: number): void {
+    const { ticket, firstBatch } = shared
     const { calls, live, time } = this.#host
     const known = this.#parts.get(ticket.swarmId)
     const publisher = calls.member(this.#chain.publisher)
@@ -54,7 +61,7 @@ export class FollowedParts {
     const swarm = live.follow({ ...ticket, trackers: [calls.addressOf(publisher)] }, fromChunk, (chunk, bytes) =>
       this.#came(part, chunk, bytes),
     )
-    const part: Part = { id: ticket.swarmId, firstBatch, fromChunk, have: new Bitfield(0), bytes: 0, movedAt: time.now(), swarm }
+    const part: Part = { id: ticket.swarmId, shared, firstBatch, fromChunk, have: new Bitfield(0), bytes: 0, movedAt: time.now(), swarm }
     this.#parts.set(part.id, part)
     this.#chain.note(
       swarm.ended.finally(() => (part.swarm = undefined)),
@@ -88,6 +95,21 @@ export class FollowedParts {
       if (chunk < have.length && firstBatch + chunk < (first?.number ?? Infinity)) first = { number: firstBatch + chunk, part: id, chunk }
     }
     return first
+  }
+
+  /** Gives consecutive batches that have come by swarm their segments as proofs. This is done only when another node asks for them. */
+  async prove(batches: readonly Batch[], proofs: Proofs): Promise<void> {
+    const lacking = batches.filter((batch) => proofs.of(batch) === undefined)
+    for (const [part, group] of Map.groupBy(lacking, ({ number }) => this.#partOf(number))) {
+      if (part?.shared.signature === undefined) continue
+      const chunkOf = ({ number }: Batch): number => number - part.firstBatch!
+      const segments = await this.#host.live.segments(part.id, chunkOf(group[0]!), chunkOf(group.at(-1)!) + 1)
+      let next = 0
+      for (const { bytes, end } of segments) {
+        const proof = partProof(part.shared, bytes)
+        while (next < group.length && chunkOf(group[next]!) < end) proofs.keep(group[next++], proof)
+      }
+    }
   }
 
   /** Leaves the swarms that are over, and removes parts by the same limits as the publisher. */

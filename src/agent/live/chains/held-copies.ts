@@ -13,6 +13,7 @@ import { Queues } from '../../base/queues.ts'
 import type { ChainHost } from './chain.ts'
 import type { Listed } from './chain-directory.ts'
 import { batchesOfTexts, CHAIN_READ, type KeepParams, type Progress } from './chain-messages.ts'
+import { fitsSeal, isUnused } from './signing/proofs.ts'
 import { EXACT_MS, narrowed } from './publisher-time.ts'
 import { Replicator } from './replicator.ts'
 import type { ValueFiles } from './value-files.ts'
@@ -22,6 +23,7 @@ import { pullValues } from './value-pages.ts'
 interface Saved extends Listed {
   readonly tip: Tip
   readonly batches: readonly string[]
+  readonly proofs?: Progress['proofs']
   /** The publisher's steady time minus this node's. */
   readonly offsetMs: number
   /** Whether the publisher's gossip state has named the chain, and since when it has not. */
@@ -153,16 +155,18 @@ export class HeldCopies {
   }
 
   async #take(offer: KeepParams, roughMs: number, from: string): Promise<void> {
-    const { publisher, head, tip, batches, values: state } = offer
+    const { publisher, head, tip, batches, proofs, values: state } = offer
     const known = this.#find(head.epoch)
     const isOlder = known !== undefined && (tip.number < known.saved.tip.number || state.generation < known.values.generation)
-    if (isOlder) return
+    // A copy without proofs may have been planted at an agent of 0.6.0, so it does not keep a signed one out.
+    if (isOlder && (proofs === undefined || known.saved.proofs !== undefined)) return
     const offsetMs = await this.#offsetOf(offer, roughMs, from, known)
     let values = known?.values ?? new LastValues()
     try {
       await this.#reserve(offer)
-      if (state.upTo > values.upTo || state.generation !== values.generation)
-        values = (await pullValues(this.#host.calls, from, head.epoch, known?.values))?.table ?? values
+      const hasChanged = state.upTo > values.upTo || state.generation !== values.generation
+      if (hasChanged || (proofs !== undefined && !isUnused(values) && !fitsSeal(values)))
+        values = (await pullValues(this.#host, from, offer, known?.values, true))?.table ?? values
     } catch (error) {
       // When the quota refuses an offer, the earlier copy is dropped too, because it would hand out values that have been replaced or
       // cleared. The publisher turns to the next node.
@@ -172,11 +176,20 @@ export class HeldCopies {
       throw error
     }
     if (this.#isClosed) return
-    // The publisher drops expired values when its table is full, and its pages do not report that. So this node drops them as well.
+    // The publisher drops expired values when its table is full, and only a seal reports that. So this node drops them as well.
     const mostBytes = values.upTo === state.upTo ? offer.valueBytes : VALUES_SHARE * this.#host.keepBytes
-    if (values.bytes > mostBytes) values.dropExpired(offer.now)
+    if (values.seal === undefined && values.bytes > mostBytes) values.dropExpired(offer.now)
     const wasStated = known?.saved.wasStated === true || this.#host.directory.isStated({ publisher, head })
-    const saved = { publisher, head: { ...head, tip, parts: [] }, tip, batches, offsetMs, wasStated, orphanedAt: known?.saved.orphanedAt }
+    const saved = {
+      publisher,
+      head: { ...head, tip, parts: [] },
+      tip,
+      batches,
+      proofs,
+      offsetMs,
+      wasStated,
+      orphanedAt: known?.saved.orphanedAt,
+    }
     const isCleared = known !== undefined && values.generation !== known.values.generation
     const copy = Object.assign(this.#find(head.epoch) ?? this.#begin(saved, values), { saved, values, isUnsaved: true })
     copy.replicator?.poke()
@@ -328,9 +341,9 @@ export class HeldCopies {
     }
   }
 
-  #offerOf({ saved: { publisher, head, tip, batches, offsetMs }, values }: Copy): KeepParams {
+  #offerOf({ saved: { publisher, head, tip, batches, proofs, offsetMs }, values }: Copy): KeepParams {
     const now = Math.max(tip.time, this.#host.time.now() + offsetMs)
-    return { publisher, head, tip, batches, now, values: values.state, valueBytes: values.bytes }
+    return { publisher, head, tip, batches, proofs, now, values: values.state, valueBytes: values.bytes }
   }
 
   #find(epoch: string): Copy | undefined {

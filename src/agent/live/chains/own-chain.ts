@@ -16,6 +16,7 @@ import { Chain, type Stored } from './chain.ts'
 import type { Head, Place, SharedPart, Where } from './chain-messages.ts'
 import { OwnParts, type ChainRecord, type OwnHost } from './own-parts.ts'
 import { OwnValues } from './own-values.ts'
+import type { Proofs } from './signing/proofs.ts'
 import { Queues } from '../../base/queues.ts'
 
 /** Drafts that wait for the next write. */
@@ -110,8 +111,9 @@ export class OwnChain extends Chain {
   }
 
   /** See `OwnParts`. */
-  shareSealed(number: number): Promise<Required<SharedPart> | undefined> {
-    return this.#parts.shareSealed(number)
+  async shareSealed(number: number): Promise<SharedPart | undefined> {
+    const part = await this.#parts.shareSealed(number)
+    return part && this.#signed(part)
   }
 
   /**
@@ -222,6 +224,14 @@ export class OwnChain extends Chain {
     return super.held(this.stored(number)?.number ?? number, aheadBytes)
   }
 
+  protected prove(batches: readonly Batch[], proofs: Proofs): void {
+    proofs.signBatches(this, batches)
+  }
+
+  #signed(part: SharedPart): SharedPart {
+    return this.host.proofs?.signPart(this, part) ?? part
+  }
+
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     return this.#queues.run('parts', work)
   }
@@ -258,7 +268,7 @@ export class OwnChain extends Chain {
     const isBusy = this.#makesBusy(batches) || wasBusy
     const roll = async (): Promise<void> => {
       const hasRolled = await this.#parts.roll(wasBusy)
-      if (isBusy && (hasRolled || !wasBusy)) this.announce({ parts: await this.#parts.shareOpen() })
+      if (isBusy && (hasRolled || !wasBusy)) this.announce({ parts: (await this.#parts.shareOpen()).map((part) => this.#signed(part)) })
     }
     await roll()
     if (placing.length > 0) await Promise.all(placing.map((onPlaced) => onPlaced(before)))

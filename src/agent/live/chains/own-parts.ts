@@ -191,7 +191,7 @@ export class OwnParts {
   }
 
   /** Begins the swarm of the sealed part that has a batch, where much of the part lies behind that batch. */
-  async shareSealed(number: number): Promise<Required<SharedPart> | undefined> {
+  async shareSealed(number: number): Promise<SharedPart | undefined> {
     const stored = this.stored(number)
     const part = this.record.parts.find(({ id }) => id === stored?.part)
     if (part === undefined || part.isOpen || part.bytes * (1 - stored!.chunk / part.count) < MIN_SHARED_BYTES) return undefined

@@ -7,8 +7,9 @@ import type { Batch, Tip } from '../../../core/live/batch.ts'
 import { MAX_PART_BATCHES } from '../../../core/live/retention.ts'
 import { pause } from '../../base/waiting.ts'
 import { asPolycastError, fail } from '../../base/errors.ts'
-import { Chain, type Stored, type Way } from './chain.ts'
+import { Chain, type ChainHost, type Stored, type Way } from './chain.ts'
 import {
+  batchesOf,
   batchesOfTexts,
   CHAIN_READ,
   type Head,
@@ -20,6 +21,8 @@ import {
   type Where,
 } from './chain-messages.ts'
 import { FollowedParts } from './followed-parts.ts'
+import type { Notice } from './notices.ts'
+import { unpacked, type Proofs } from './signing/proofs.ts'
 import { Silence } from './silence.ts'
 import type { Backoff } from '../../../core/lib/backoff.ts'
 import { retryDelayMs } from '../../base/retry.ts'
@@ -62,6 +65,14 @@ export class Replica extends Chain {
   #readAt = 0
   #noticeAt = -Infinity
   #isClosed = false
+  readonly #heldCopy: () => Progress | undefined
+
+  /** `heldCopy` gives the last batch, if this node is a holder of the chain. */
+  constructor(host: ChainHost, publisher: string, head: Head, heldCopy: () => Progress | undefined = () => undefined) {
+    super(host, publisher, head)
+    this.#heldCopy = heldCopy
+    void this.hearCopy()
+  }
 
   now(): number {
     return Math.max(this.tip.time, this.host.time.now() + this.#offsetMs)
@@ -74,7 +85,7 @@ export class Replica extends Chain {
       const { place, open = [] } = (await this.#locateAtPublisher(wanted)) ?? {}
       if (place !== undefined) {
         this.#isCurrent = true
-        this.#follow([...open, ...this.head.parts], place.number)
+        await this.#follow([...open, ...this.head.parts], place.number)
         if ('isNewestStart' in wanted) this.#parts.skipTo(place.number)
         return this.uncleared(wanted, place)
       }
@@ -115,7 +126,7 @@ export class Replica extends Chain {
 
   /** Joins the swarms of the publisher's open parts, for the batches that readers wait for and all later ones. */
   followNew(parts: readonly SharedPart[]): void {
-    if (this.#isCurrent) this.#follow(parts, Math.min(this.tip.number, ...this.#loads.keys()))
+    if (this.#isCurrent) void this.#follow(parts, Math.min(this.tip.number, ...this.#loads.keys()))
   }
 
   /** Runs the waiting retries now, because the publisher may be back. */
@@ -123,14 +134,37 @@ export class Replica extends Chain {
     for (const [waiting, number] of this.#pauses) if (number === undefined) waiting.abort()
   }
 
-  /** Takes the tip and batches of a call, and returns the first batch. */
-  hear({ tip, now, batches }: Progress, way: Way): Batch | undefined {
+  /** Takes the tip and batches of a call, and returns the first batch. They must be proven, or be from the publisher. */
+  hear(progress: Progress, way: Way): Batch | undefined {
+    const { tip, now, batches } = progress
     const offsetMs = now - this.host.time.now()
     // Messages take time, so the greatest offset is the most accurate. An answer without batches resets it, because clocks drift.
     this.#offsetMs = batches.length === 0 ? offsetMs : Math.max(this.#offsetMs, offsetMs)
     const taken = batchesOfTexts(batches)
     this.take(taken, way, tip)
+    if (progress.proofs !== undefined && taken.length === batches.length)
+      for (const [index, proof] of unpacked(progress).entries()) this.host.proofs?.keep(this.peek(taken[index]!.number), proof)
     return taken[0]
+  }
+
+  /** Takes the batch of a notice. Gossip does not tell who has sent it. Never rejects. */
+  async hearNotice({ proof, batch }: Notice): Promise<void> {
+    const { proofs } = this.host
+    const [taken] = batchesOf([batch])
+    if (taken === undefined) return
+    if (proofs !== undefined && !(await proofs.proven(this, { batches: [Buffer.from(batch).toString('base64')], proofs: [proof] }))) return
+    proofs?.keep(taken, proof)
+    this.take([taken], 'broadcast')
+  }
+
+  /** Takes the last batch from this node's held copy. An agent of 0.6.0 may have stored that unchecked. Never rejects. */
+  async hearCopy(): Promise<void> {
+    const { proofs } = this.host
+    const copy = this.#heldCopy()
+    const last = copy && this.peek(copy.tip.number - 1)
+    if (copy === undefined || (last !== undefined && (copy.proofs === undefined || proofs?.of(last) !== undefined))) return
+    const proven = proofs === undefined ? copy : await proofs.proven(this, copy)
+    if (proven !== undefined) this.hear({ ...proven, now: (this.#heldCopy() ?? copy).now }, 'request')
   }
 
   take(batches: readonly Batch[], way: Way, tip?: Tip): void {
@@ -176,6 +210,10 @@ export class Replica extends Chain {
     return this.#parts.stored(number)
   }
 
+  protected prove(batches: readonly Batch[], proofs: Proofs): Promise<void> {
+    return this.#parts.prove(batches, proofs)
+  }
+
   /** Whether a place can be found locally. It spares the publisher a call from each of a thousand readers that begin now. */
   #canFind(where: Where): boolean {
     if (!this.#isCurrent || 'seq' in where) return false
@@ -183,9 +221,14 @@ export class Replica extends Chain {
     return this.peek(this.tip.start) !== undefined && this.#loads.size === 0 && this.now() - this.tip.time < SWARM_MS
   }
 
-  #follow(parts: readonly SharedPart[], from: number): void {
-    if (this.readers === 0 || this.#isClosed || !this.host.directory.isUp(this.publisher)) return
-    for (const part of parts) this.#parts.follow(part, from)
+  /** Most tickets come by gossip, so a secured cluster checks their signatures. Never rejects. */
+  async #follow(parts: readonly SharedPart[], from: number): Promise<void> {
+    const { directory, proofs } = this.host
+    const isWanted = (): boolean => this.readers > 0 && !this.#isClosed && directory.isUp(this.publisher)
+    for (const part of parts) {
+      const isAdmitted = isWanted() && (proofs === undefined || this.#parts.has(part) || (await proofs.admitsPart(this, part)))
+      if (isAdmitted && isWanted()) this.#parts.follow(part, from)
+    }
   }
 
   /**
@@ -310,22 +353,25 @@ export class Replica extends Chain {
   async #askHolders(where: ReadParams['where']): Promise<Answer[]> {
     const holders = new Set([...this.host.directory.replicas(this.publisher, this.head), ...this.#listeners().slice(0, LISTENERS_ASKED)])
     holders.delete(this.host.calls.selfName)
-    const answers = await Promise.all([...holders].map((node) => this.#ask(node, where)))
+    const [answers] = await Promise.all([Promise.all([...holders].map((node) => this.#ask(node, where))), this.hearCopy()])
     return answers.filter((answer) => answer !== undefined)
   }
 
-  /** Undefined where the node does not answer, or has nothing of the chain. */
+  /** Undefined where the node does not answer, has nothing of the chain, or cannot prove its batches. */
   async #ask(name: string, where: ReadParams['where'], timeoutMs: number = CALL_TIMEOUT_MS): Promise<Answer | undefined> {
-    const { calls, directory, log } = this.host
+    const { calls, directory, log, proofs, time } = this.host
     if (!directory.isUp(name)) return undefined
     try {
       const call = calls.call({ name }, CHAIN_READ, { epoch: this.head.epoch, where }, { timeoutMs })
       const result = await (name === this.publisher ? this.#silence.watch(call) : call)
       if (name === this.publisher) this.trouble = undefined
       if (result === null) return undefined
+      if (name === this.publisher) return { ...result, first: this.hear(result, 'request') }
+      const cameAt = time.now()
+      const proven = proofs === undefined ? result : await proofs.proven(this, result)
       // Another holder's idea of the publisher's time may be worse than this node's.
-      const now = name === this.publisher ? result.now : Math.max(result.now, this.now())
-      return { ...result, first: this.hear({ ...result, now }, 'request') }
+      const now = Math.max(result.now + time.now() - cameAt, this.now())
+      return proven && { ...proven, first: this.hear({ ...proven, now }, 'request') }
     } catch (error) {
       log.debug({ member: name, chain: this.head.name, reason: asPolycastError(error).message }, 'a member did not answer about a chain')
       return undefined

@@ -36,22 +36,25 @@ export class Replicator {
   readonly #host: ChainHost
   readonly #source: ReplicationSource
   readonly #holders: Holders
+  /** In a secured cluster: the holders among the nodes that keep proofs. They are the same as `#holders` unless some run 0.6.0. */
+  readonly #provers: Holders | undefined
   readonly #throttle: Throttle
   #isClosed = false
 
   constructor(host: ChainHost, source: ReplicationSource) {
     this.#host = host
     this.#source = source
-    this.#holders = new Holders(host.directory.candidates(source.publisher, source.name))
-    this.#throttle = new Throttle(host.clock, AGAIN_MS, () =>
-      source.canWait?.(this.#holders.chosen) === true ? this.poke() : void this.keep(),
-    )
+    const candidates = host.directory.candidates(source.publisher, source.name)
+    const provers = (): string[] => [...candidates.all()].filter((node) => host.directory.keepsProofs(node))
+    this.#holders = new Holders(candidates)
+    this.#provers = host.proofs && new Holders({ ...candidates, all: provers })
+    this.#throttle = new Throttle(host.clock, AGAIN_MS, () => (source.canWait?.(this.#chosen) === true ? this.poke() : void this.keep()))
   }
 
   /** Whether other nodes have been chosen as the holders, and have all that this node has. */
   get isRelieved(): boolean {
     const version = this.#source.version()
-    return version !== undefined && !this.#holders.chosen.includes(this.#host.calls.selfName) && this.#lacking(version).length === 0
+    return version !== undefined && !this.#chosen.includes(this.#host.calls.selfName) && this.#lacking(version).length === 0
   }
 
   /** Updates the holders soon. */
@@ -61,7 +64,11 @@ export class Replicator {
 
   /** Handles a node that has come, gone or restarted. */
   changed(node: string): void {
-    if (node !== this.#source.publisher && this.#holders.changed(node, this.#host.directory.canHold(node))) this.poke()
+    if (node === this.#source.publisher) return
+    const { directory } = this.#host
+    const canHold = directory.canHold(node)
+    const areDue = [this.#holders.changed(node, canHold), this.#provers?.changed(node, canHold && directory.keepsProofs(node))]
+    if (areDue.includes(true)) this.poke()
   }
 
   /**
@@ -76,7 +83,7 @@ export class Replicator {
     const reasons = new Map<string, string | undefined>()
     while (!this.#isClosed) {
       const lacking = this.#lacking(version)
-      for (const node of this.#holders.chosen) if (!lacking.includes(node)) reasons.set(node, undefined)
+      for (const node of this.#chosen) if (!lacking.includes(node)) reasons.set(node, undefined)
       const nodes = lacking.filter((node) => !reasons.has(node))
       if (nodes.length === 0) break
       const offer = await this.#source.offer()
@@ -84,7 +91,7 @@ export class Replicator {
     }
     if (this.#lacking(version).length > 0) this.poke()
     const failures = [...reasons].flatMap(([node, reason]) => (reason === undefined ? [] : [{ node, reason }]))
-    const of = this.#holders.chosen.length
+    const of = this.#chosen.length
     return { stored: Math.min(of, reasons.size - failures.length), of, failures: failures.toSorted((a, b) => (a.node < b.node ? -1 : 1)) }
   }
 
@@ -93,8 +100,13 @@ export class Replicator {
     this.#throttle.close()
   }
 
+  get #chosen(): string[] {
+    return [...new Set([...this.#holders.chosen, ...(this.#provers?.chosen ?? [])])]
+  }
+
   #lacking(version: string): string[] {
-    return this.#holders.lacking(version).filter((node) => node !== this.#host.calls.selfName)
+    const lacking = new Set([...this.#holders.lacking(version), ...(this.#provers?.lacking(version) ?? [])])
+    return [...lacking].filter((node) => node !== this.#host.calls.selfName)
   }
 
   /** Returns the reason why the node has no copy, or undefined if it has one. */
@@ -108,9 +120,11 @@ export class Replicator {
         return await this.#give(name, await this.#source.offer(), version, until)
       }
       this.#holders.confirmed(name, version)
+      this.#provers?.confirmed(name, version)
       return undefined
     } catch (error) {
       this.#holders.failed(name)
+      this.#provers?.failed(name)
       const reason = asPolycastError(error).message
       log.debug({ member: name, reason }, 'a member did not take a copy of retained values')
       return reason

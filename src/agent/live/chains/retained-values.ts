@@ -10,6 +10,7 @@ import type { HeldCopies } from './held-copies.ts'
 import { OwnChain } from './own-chain.ts'
 import type { PendingClears } from './pending-clears.ts'
 import { narrowed, offsetOf, type TimeOffset } from './publisher-time.ts'
+import { SealedTables } from './signing/sealed-tables.ts'
 import { pageOf, pullValues } from './value-pages.ts'
 
 /** The values of a chain's keys at one moment. */
@@ -39,12 +40,14 @@ export class Retained {
   readonly #pending: PendingClears
   /** The tables of the last readers, so that the next ones fetch only the changes. */
   readonly #tables: WeakMap<Chain, WeakRef<LastValues>> = new WeakMap()
+  readonly #sealed: SealedTables
   readonly #queues = new Queues()
 
   constructor(host: ChainHost, held: HeldCopies, pending: PendingClears) {
     this.#host = host
     this.#held = held
     this.#pending = pending
+    this.#sealed = new SealedTables(host)
   }
 
   /** The values of a chain, from its publisher or else from a holder; undefined if none answers. Errors: data-dir-unusable. */
@@ -68,7 +71,14 @@ export class Retained {
   /** Answers `chain.values`. `own` is the chain, if this node publishes it. */
   async serve(params: ValuesParams, own: OwnChain | undefined): Promise<ValuesResult | null> {
     const found = own === undefined ? this.#fromCopy(params.epoch) : await this.#fromOwn(own)
-    return found === undefined ? null : { tip: found.tip, now: found.now, clears: found.clears, ...pageOf(found.table, params) }
+    if (found === undefined) return null
+    const { table, tip, now, clears } = found
+    return { tip, now, clears, ...(own === undefined ? pageOf(table, params) : this.#sealed.page(own, table, params)) }
+  }
+
+  /** Called periodically. */
+  sweep(): void {
+    this.#sealed.sweep()
   }
 
   /**
@@ -106,6 +116,14 @@ export class Retained {
     return copy && { table: copy.values, tip: copy.tip, now: copy.now, clears: this.#host.directory.clears(copy.head) }
   }
 
+  /** An agent of 0.6.0 may have stored this node's copy unchecked, so it needs its seal like that of any other holder. */
+  async #fromProvenCopy(chain: Chain): Promise<Found | undefined> {
+    const table = this.#held.get(chain.head.epoch)?.values
+    if (table === undefined || (await this.#host.proofs?.admitsValues(chain, table)) === false) return undefined
+    const found = this.#fromCopy(chain.head.epoch)
+    return found && { ...found, table }
+  }
+
   /** Asks all holders how far they are, and takes the values from the one that is furthest. */
   async #fromHolders(chain: Chain): Promise<Found | undefined> {
     const { calls, directory } = this.#host
@@ -118,10 +136,11 @@ export class Retained {
     }
     const names = new Set([calls.selfName, ...directory.replicas(chain.publisher, chain.head)])
     const answers = (await Promise.all([...names].map(peek))).flat()
-    for (const { name } of answers.toSorted((a, b) => b.state.generation - a.state.generation || b.tip.number - a.tip.number)) {
+    const sealedFirst = answers.toSorted((a, b) => Number(a.state.seal === undefined) - Number(b.state.seal === undefined))
+    for (const { name } of sealedFirst.toSorted((a, b) => b.state.generation - a.state.generation || b.tip.number - a.tip.number)) {
       const found =
         name === calls.selfName
-          ? this.#fromCopy(params.epoch)
+          ? await this.#fromProvenCopy(chain)
           : await this.#pull(chain, name).catch((error: unknown) => this.#noteSilence(name, error))
       if (found !== undefined) return { ...found, clears: answers.flatMap(({ clears }) => clears) }
     }
@@ -129,10 +148,10 @@ export class Retained {
   }
 
   async #pull(chain: Chain, name: string): Promise<Found | undefined> {
-    const { calls, directory, time } = this.#host
+    const { directory, time } = this.#host
     if (!directory.isUp(name)) return undefined
     const askedAt = time.now()
-    const pulled = await pullValues(calls, name, chain.head.epoch, this.#tables.get(chain)?.deref())
+    const pulled = await pullValues(this.#host, name, chain, this.#tables.get(chain)?.deref())
     if (pulled === undefined) return undefined
     const { table, first } = pulled
     this.#tables.set(chain, new WeakRef(table))

@@ -2,7 +2,16 @@
 import { beyondLimits, mayRead, mayWrite, type MemberLimits } from '../../base/rights/member-limits.ts'
 import type { Listed } from '../chains/chain-directory.ts'
 import type { Chains, ChainsOptions } from '../chains/chains.ts'
-import { CHAIN_CLEAR, CHAIN_FIGURES, CHAIN_KEEP, CHAIN_PUSH, CHAIN_READ, CHAIN_SEGMENTS, CHAIN_VALUES } from '../chains/chain-messages.ts'
+import {
+  CHAIN_CLEAR,
+  CHAIN_FIGURES,
+  CHAIN_KEEP,
+  CHAIN_KEY,
+  CHAIN_PUSH,
+  CHAIN_READ,
+  CHAIN_SEGMENTS,
+  CHAIN_VALUES,
+} from '../chains/chain-messages.ts'
 import { TOPIC_BOOKMARK, TOPIC_FATE, TOPIC_REMOVALS } from '../topics/topic-calls.ts'
 import type { Topics } from '../topics/topics.ts'
 
@@ -30,6 +39,10 @@ export function answerLiveCalls({ calls }: ChainsOptions, open: () => Promise<{ 
   calls.handle(CHAIN_VALUES, async (params, from) => (await toRead(params.epoch, from)).values(params))
   calls.handle(CHAIN_CLEAR, async (params) => (await chains()).clear(params))
   calls.handle(CHAIN_SEGMENTS, async ({ epoch }, from) => (await toRead(epoch, from)).segments(epoch))
+  calls.handle(CHAIN_KEY, async ({ name }, { name: caller, limits }) => {
+    if (limits !== undefined && (limits.subscribe ?? limits.playStreams) === undefined) throw beyondLimits(caller, 'ask about publishers')
+    return (await chains()).host.proofs?.keys.certificateOf(name) ?? null
+  })
   calls.handle(CHAIN_FIGURES, async () => (await chains()).figures())
   calls.handle(TOPIC_FATE, async ({ epoch }) => (await open()).topics.fate(epoch))
   calls.handle(TOPIC_REMOVALS, async ({ since }) => (await open()).topics.removals(since))

@@ -15,7 +15,16 @@ export interface Live {
   readonly writers: Writers
 }
 
-const CHAIN_CALLS = ['chain.read', 'chain.push', 'chain.keep', 'chain.values', 'chain.clear', 'chain.segments', 'chain.figures']
+const CHAIN_CALLS = [
+  'chain.read',
+  'chain.push',
+  'chain.keep',
+  'chain.values',
+  'chain.clear',
+  'chain.segments',
+  'chain.figures',
+  'chain.key',
+]
 const TOPIC_CALLS = ['topic.fate', 'topic.removals', 'topic.bookmark']
 
 export class LiveService {

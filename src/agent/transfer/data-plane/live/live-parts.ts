@@ -140,6 +140,16 @@ export class LiveParts {
     }
   }
 
+  /** The signed segments that cover a range of chunks, each with the chunk behind it. Fewer where entries have come as pages. */
+  segments(id: string, firstChunk: number, endChunk: number): { readonly bytes: Uint8Array; readonly end: number }[] {
+    const segments =
+      this.#host
+        .store()
+        .find(id)
+        ?.manifest.signedFrom(firstChunk, endChunk - firstChunk) ?? []
+    return segments.filter((_, index) => index === 0 || segments[index - 1]!.end < endChunk)
+  }
+
   /** How much of a part is here, from its first chunk on and without a gap; undefined where the store does not know it. */
   async measure(id: string): Promise<{ chunks: number; bytes: number } | undefined> {
     const stored = await this.#find(id)
