@@ -203,7 +203,7 @@ test(variation('eight members: one is stopped for a while, half are restarted, a
   })
 })
 
-test('keys are changed while a member is stopped', async (t) => {
+test(variation('keys are changed while a member is stopped'), async (t) => {
   const cluster = await Cluster.open(t)
   const old = randomBytes(32).toString('base64')
   const agents: Agent[] = []

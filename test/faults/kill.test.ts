@@ -7,7 +7,7 @@ import { readHave } from '#src/agent/transfer/store/disk/have-file.js'
 import { averageChunkBytes, Chunker } from '#src/core/content/index.js'
 import type { Bitfield } from '#src/core/lib/bitfield.js'
 import { Random } from '#src/core/lib/random.js'
-import { casesOf, sampled, variation } from '#src/core/lib/testing/sampling.js'
+import { casesOf, variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /**
@@ -53,7 +53,7 @@ async function killAndRestart(agent: Agent, random: Random): Promise<void> {
   await agent.start()
 }
 
-test(sampled('a receiver that is killed again and again goes on from where it was'), async (t) => {
+test(variation('a receiver that is killed again and again goes on from where it was'), async (t) => {
   const random = new Random('kill a receiver')
   const cluster = await Cluster.open(t)
   const flags = ['--upload-rate', String(RATE), '--swarm-upload-window', String(WINDOW)]

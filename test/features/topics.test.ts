@@ -24,6 +24,7 @@ import {
   subscribe,
 } from '../testing/topic-lines.ts'
 import type { Ready } from '#src/agent/live/topics/topic-schemas.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 
 test('three agents and their topics', async (all) => {
   const cluster = await Cluster.open(all)
@@ -115,7 +116,7 @@ test('three agents and their topics', async (all) => {
     assert.ok((await b.metric('polycast_topic_delivered_messages_total')) > 0)
   })
 
-  await all.test('payloads of 0 bytes and of 16 MiB arrive as they are, and one byte more is refused', async (t) => {
+  await all.test(variation('payloads of 0 bytes and of 16 MiB arrive as they are, and one byte more is refused'), async (t) => {
     const long = sampleBytes('long', 16 * MIB)
     const { lines } = await subscribe(t, b, 'sizes')
     await shell(t, a, `polycast pub sizes ''; polycast pub sizes - < ${await cluster.file('long', long)}`)
@@ -144,18 +145,22 @@ test('three agents and their topics', async (all) => {
     assert.equal((await publish(a, 'json', '{"payloadBase64":"/w=="}\r\n\r\n', 'application/x-ndjson')).firstSeq, 1)
   })
 
-  await all.test('an argument keeps its bytes, also if they are not UTF-8', { skip: process.platform !== 'linux' }, async (t) => {
-    await shell(t, a, `polycast pub latin $'caf\\xe9'; polycast pub latin $'caf\\xef\\xbf\\xbd'`)
-    const [latin, replaced] = messagesIn(linesOf(await shell(t, a, 'polycast sub latin --from 0 --count 2 --json')))
-    assert.deepEqual([latin?.payloadBase64, replaced?.payload], [Buffer.from('café', 'latin1').toString('base64'), 'caf\ufffd'])
-  })
+  await all.test(
+    variation('an argument keeps its bytes, also if they are not UTF-8'),
+    { skip: process.platform !== 'linux' },
+    async (t) => {
+      await shell(t, a, `polycast pub latin $'caf\\xe9'; polycast pub latin $'caf\\xef\\xbf\\xbd'`)
+      const [latin, replaced] = messagesIn(linesOf(await shell(t, a, 'polycast sub latin --from 0 --count 2 --json')))
+      assert.deepEqual([latin?.payloadBase64, replaced?.payload], [Buffer.from('café', 'latin1').toString('base64'), 'caf\ufffd'])
+    },
+  )
 
   await all.test('a directory as standard input is refused', async (t) => {
     for (const flag of ['', '--lines'])
       assert.match(await refusal(t, a, `polycast pub folder ${flag} < ${cluster.directory}`, 2), /Standard input is a directory/)
   })
 
-  await all.test('lines as Windows and editors save them are the same messages', async (t) => {
+  await all.test(variation('lines as Windows and editors save them are the same messages'), async (t) => {
     const text = '\ufeffeins\r\n\r\nzwölf'
     for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()]) {
       await shell(t, a, `polycast pub saved --lines < ${await cluster.file('saved', bytes)}`)
@@ -164,21 +169,24 @@ test('three agents and their topics', async (all) => {
     assert.equal(await shell(t, a, 'polycast sub saved --from 0 --count 12'), 'eins\nzwölf\n'.repeat(6))
   })
 
-  await all.test('a later line that begins like UTF-16 stays as it is; Ctrl-C ends pub and sub without a complaint', async (t) => {
-    const keys = path.join(cluster.directory, 'keys')
-    const subscriber = b.startCli('sub', 'typed', '--since', '1h', '--json')
-    const script = [
-      `mkfifo ${keys}; "$NODE" "$MAIN" pub typed --lines < ${keys} 2>&1 & exec 3> ${keys}`,
-      `printf 'a\\n' >&3; polycast sub typed --from 1 --count 1`,
-      `printf '\\xff\\xfexy\\nz\\n' >&3; polycast sub typed --from 3 --count 1`,
-      'kill -INT $!; wait $! || echo $?',
-    ]
-    assert.equal(await shell(t, a, script.join('; ')), 'a\nz\n130\n')
-    await accountedUpTo(() => linesOf(subscriber.printed()), 3)
-    subscriber.kill('SIGINT')
-    const { code, stdout, stderr } = await subscriber.result
-    assert.deepEqual([code, stderr, linesOf(stdout).length, messagesIn(linesOf(stdout))[1]?.payloadBase64], [130, '', 3, '//54eQ=='])
-  })
+  await all.test(
+    variation('a later line that begins like UTF-16 stays as it is; Ctrl-C ends pub and sub without a complaint'),
+    async (t) => {
+      const keys = path.join(cluster.directory, 'keys')
+      const subscriber = b.startCli('sub', 'typed', '--since', '1h', '--json')
+      const script = [
+        `mkfifo ${keys}; "$NODE" "$MAIN" pub typed --lines < ${keys} 2>&1 & exec 3> ${keys}`,
+        `printf 'a\\n' >&3; polycast sub typed --from 1 --count 1`,
+        `printf '\\xff\\xfexy\\nz\\n' >&3; polycast sub typed --from 3 --count 1`,
+        'kill -INT $!; wait $! || echo $?',
+      ]
+      assert.equal(await shell(t, a, script.join('; ')), 'a\nz\n130\n')
+      await accountedUpTo(() => linesOf(subscriber.printed()), 3)
+      subscriber.kill('SIGINT')
+      const { code, stdout, stderr } = await subscriber.result
+      assert.deepEqual([code, stderr, linesOf(stdout).length, messagesIn(linesOf(stdout))[1]?.payloadBase64], [130, '', 3, '//54eQ=='])
+    },
+  )
 
   await all.test('a subscriber of a quiet topic ends when the reader of its output has gone', async (t) => {
     await publish(a, 'quiet', 'only')
@@ -198,7 +206,7 @@ test('three agents and their topics', async (all) => {
     )
   })
 
-  await all.test('a slow worker runs no job that has expired while it waited', async (t) => {
+  await all.test(variation('a slow worker runs no job that has expired while it waited'), async (t) => {
     const running = await listening(
       t,
       b,
@@ -213,7 +221,7 @@ test('three agents and their topics', async (all) => {
     assert.deepEqual([from <= 2, to, reason], [true, 3, 'expired'])
   })
 
-  await all.test('subscribers that stop reading hold nobody up, and each is served by its own choice', async (t) => {
+  await all.test(variation('subscribers that stop reading hold nobody up, and each is served by its own choice'), async (t) => {
     const [quick, wait, newest, keys] = await Promise.all(
       ['', 'slow=wait', 'slow=newest', 'slow=keys'].map((query) => subscribe(t, b, `much?${query}`)),
     )
@@ -239,7 +247,7 @@ test('three agents and their topics', async (all) => {
     )
   })
 
-  await all.test('a command that takes a tenth of the rate skips to the newest, and says what it has missed', async (t) => {
+  await all.test(variation('a command that takes a tenth of the rate skips to the newest, and says what it has missed'), async (t) => {
     const exec = `sleep 0.1; echo "{\\"type\\":\\"message\\",\\"seq\\":$POLYCAST_SEQ}"`
     const running = await listening(t, b, `tenth --json --slow newest --exec '${exec}'`)
     for (let round = 0; round < 20; round++) await Promise.all([publish(a, 'tenth?lines=true', 'x\n'.repeat(10)), sleep(100)])
@@ -296,7 +304,7 @@ test('three agents and their topics', async (all) => {
     }
   })
 
-  await all.test('a position over 300 topics is short and holds at another node; a lost bookmark is told', async (t) => {
+  await all.test(variation('a position over 300 topics is short and holds at another node; a lost bookmark is told'), async (t) => {
     // A position names logs that need not exist, so no topics have to be made for it.
     const ended = Array.from({ length: 300 }, (_, index) => `x${String(index + 1).padStart(12, '0')}00000000`)
     const { epoch } = await publish(a, 'wide?lines=true', '1\n2')
@@ -315,7 +323,7 @@ test('three agents and their topics', async (all) => {
     assert.deepEqual([(lost.lines[0] as Ready).mayRepeat, missedIn(lost.lines)[0]?.reason], [true, 'reset'])
   })
 
-  await all.test('the library keeps the order of messages that nobody waits for, and its example runs', async (t) => {
+  await all.test(variation('the library keeps the order of messages that nobody waits for, and its example runs'), async (t) => {
     const [there, here] = await Promise.all([connect({ api: a.http }), connect({ api: c.http })])
     const subscriber = await here.subscribe('lib')
     for (let number = 1; number <= 100_000; number++) void there.publish('lib', String(number), { key: 'k', ttlMs: number < 500 ? 0 : 1e7 })

@@ -224,7 +224,7 @@ test('send --watch', { concurrency: true }, async (t) => {
   })
 })
 
-test('send --watch leaves no member behind, and runs each hook once for each version', async (t) => {
+test(variation('send --watch leaves no member behind, and runs each hook once for each version'), async (t) => {
   const cluster = await Cluster.open(t)
   const at = (name: string): string => path.join(cluster.directory, name)
   // The hook fails once where its file is there.

@@ -266,7 +266,7 @@ async function withPackages(all: TestContext, site: Site): Promise<void> {
     assertLeftOnce(servers.wheels.sentBytes(url), FILE_BYTES)
   })
 
-  await all.test(variation('uv keeps a private index that a flag or the project names'), needsClients('uv'), async (t) => {
+  await all.test('uv keeps a private index that a flag or the project names', needsClients('uv'), async (t) => {
     const own = await FileServer.start(t)
     publishWheel(own, own, 'shared', Buffer.from('private'))
     publishWheel(servers.pypi, servers.wheels, 'shared', Buffer.from('public'), '9.0')

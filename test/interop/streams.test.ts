@@ -54,7 +54,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
     for (const output of await Promise.all([ts, hls].map((address) => shell(t, b, decodes(address))))) assert.match(output, /^ *30 0,\n$/)
   })
 
-  await all.test('mpv plays it, and VLC finds it in the list of channels', needs('mpv', 'cvlc'), async (t) => {
+  await all.test(variation('mpv plays it, and VLC finds it in the list of channels'), needs('mpv', 'cvlc'), async (t) => {
     const token = readFileSync(path.join(d.dataDirectory, 'api-token'), 'utf8').trim()
     const vlc = startShell(t, d, `${VLC} 'http://${d.http}/live/channels.m3u?token=${token}'`)
     const mpv = await shell(t, c, `mpv --no-config --no-ytdl --vo=null --ao=null --frames=30 http://${c.http}/live/cam1.ts 2>&1`)

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { variation } from '#src/core/lib/testing/sampling.js'
 import type { HostReport } from '#src/ssh/operator/install/install-hosts.js'
 import { NEEDS_SSHD, SshHosts } from './testing/ssh-hosts.ts'
 
@@ -40,20 +39,20 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
     assert.match(stdout, /^Give orders on web1, such as: polycast members$/m)
   })
 
-  await t.test(variation('a removed program, a stopped agent and a lost data directory are repaired'), async () => {
+  await t.test('a removed program, a stopped agent and a lost data directory are repaired', async () => {
     await hosts.must(1, 'polycast down; rm -r /usr/local/libexec/polycast')
     await hosts.must(3, `kill -CONT ${await removeDataDirectory(hosts, 3)}`)
     assertOutcomes(await up(hosts, 'hosts.txt', '--tag', 'zone=eu'), 'first installed started', 'web2 tagged', 'web3 joined')
   })
 
   // Either clone may have claimed the usual data directory, so both lose theirs in turn.
-  await t.test(variation("when a clone loses its data directory, it does not take the other clone's"), async () => {
+  await t.test("when a clone loses its data directory, it does not take the other clone's", async () => {
     // This agent stays frozen. Like one that is shutting down, it holds its ports and does not answer.
     await removeDataDirectory(hosts, 2)
     assertOutcomes(await up(hosts, 'hosts.txt'), 'first', 'web2 joined', 'web3')
   })
 
-  await t.test(variation('a later version upgrades the hosts, and an earlier one changes nothing'), async () => {
+  await t.test('a later version upgrades the hosts, and an earlier one changes nothing', async () => {
     const file = '/run/checkout/package.json'
     await hosts.must(0, `sed 's/"version": "[^"]*"/"version": "99.0.0"/' ${file} > /tmp/next; mount --bind /tmp/next ${file}`)
     const upgraded = await up(hosts, 'hosts.txt')
@@ -65,7 +64,7 @@ test('a machine without an agent installs, repairs and upgrades a cluster', NEED
   })
 })
 
-test(variation("hosts join this machine's cluster, and other clusters and installations are left alone"), NEEDS_SSHD, async (t) => {
+test("hosts join this machine's cluster, and other clusters and installations are left alone", NEEDS_SSHD, async (t) => {
   const host = { installed: 'polycast', user: 'deploy', hasSudo: true } as const
   const hosts = await SshHosts.up(t, { prefix: 'sshup', hosts: [host, host] })
   await hosts.must(0, 'polycast up --new')

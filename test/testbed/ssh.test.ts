@@ -34,7 +34,7 @@ function untilQuiet(hosts: SshHosts, ...numbers: number[]): Promise<void> {
 }
 
 test(
-  'the manual works through a strict jump host, for a user whose login script prints',
+  variation('the manual works through a strict jump host, for a user whose login script prints'),
   { skip: NEEDS_SSHD.skip || needs('ansible-inventory').skip },
   async (t) => {
     const chatty = String.raw`printf '#!/bin/sh\nprintf Welcome; echo motd >&2; exec sh "$@"\n' >/opt/login; chmod +x /opt/login

@@ -6,7 +6,14 @@
 /** For a file of CI, the files that vary its subject. The paths are below test/, without `.test.ts`. */
 export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
   'smoke/deliver': ['features/uneven', 'features/costs', 'features/long-use', 'faults/rest'],
-  'storm/storm': ['faults/shared-disk', 'faults/arriving-directory', 'testbed/partition'],
+  'storm/storm': [
+    'faults/shared-disk',
+    'faults/arriving-directory',
+    'faults/damaged-store',
+    'features/ownership',
+    'features/upload',
+    'testbed/partition',
+  ],
   'storm/like-rsync/like-rsync': ['features/choosing', 'storm/like-rsync/send-checks'],
   'storm/ssh/ssh-storm': ['features/ssh-one-meaning', 'features/ssh-scripts', 'features/ssh-flags', 'testbed/ssh-ways'],
   'features/image-send': ['faults/sent-images', 'interop/image-archives', 'interop/image-send-engines', 'testbed/ssh-images'],
@@ -28,8 +35,7 @@ export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
   'install/npm-tarball': ['install/npm'],
   'testbed/multicast': ['testbed/multicast-hostile', 'testbed/multicast-networks', 'testbed/interfaces', 'testbed/reach'],
   'testbed/ssh': ['features/ssh-releases', 'testbed/ssh-bench'],
-  'testbed/ssh-up': ['install/ssh-service'],
-  'testbed/readme': ['testbed/manual', 'testbed/group'],
+  'testbed/readme': ['testbed/manual', 'testbed/ssh-up', 'install/ssh-service', 'testbed/group'],
 }
 
 /** The manual's site is published only with a release. The quick tier checks its links, and GitHub builds it for each push. */
