@@ -100,6 +100,7 @@ export const DATA_FILES: readonly DataFileRow[] = [
   { paths: ['restoring.ended/…'], holds: 'the remains of a finished restore', isKeptByRestore: true, deletion: 'yes' },
   { paths: ['catalog.synced', 'records.synced', 'trust/….sum', 'gossip/….sum'], holds: 'the lengths and checksums that reveal damage to other files',
     deletion: 'yes' },
+  { paths: ['migrated'], holds: 'the number of the last migration', deletion: 'yes: the next start looks for older data again' },
   { paths: ['lock', 'lock.…', 'reserve'], holds: 'the lock, and room for a start on a full disk', isKeptByRestore: true, deletion: 'yes' },
   { paths: ['agent.log', 'agent.log.1'], holds: 'the log of an agent that `up` runs in the background, and its older lines', deletion: 'yes' },
 ]

@@ -8,13 +8,10 @@ import type { Caller, CallOptions, DataPlane, Ticket } from '../../transfer/data
 import { fail, isPolycastError } from '../../base/errors.ts'
 import { isLimited, swarmAddressOf, type Member } from '../membership/member.ts'
 import type { MemberView } from '../membership/membership.ts'
-import { hasFeature, type Feature } from '../membership/protocol.ts'
+import { hasFeature, OLDEST_PROTOCOL, type Feature } from '../membership/protocol.ts'
 import { checked, UNCOMPILED } from './call-fields.ts'
 import type { NodeCall } from './node-call.ts'
 import { assert } from '../../../core/lib/assert.ts'
-
-/** The protocol number of 0.6.0. */
-const OLDEST_PROTOCOL = 8
 
 /** The log of the delivery service and its parts. */
 export type ServiceLog = CodedLog

@@ -5,7 +5,7 @@
  * itself refuses the order, also if its sender has not yet heard that it was downgraded.
  */
 import { z } from 'zod'
-import { PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
+import { OLDEST_PROTOCOL, PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { CHECK_FIELDS, type FileAttributes, type Placing } from '../../../outputs/placing.ts'
 import type { Steps } from './rolling/steps.ts'
@@ -34,7 +34,7 @@ export function featuresOf(order: Flagged): Feature[] {
 /** An offer or a copy as it travels. It keeps its type, because `readingNeeds` gives the id back. */
 export function withNeeds<Message extends Flagged & { readonly id: string }>(message: Message): Message {
   const protocol = protocolFor(featuresOf(message))
-  if (protocol === 0) return message
+  if (protocol === OLDEST_PROTOCOL) return message
   const { id, ...rest } = message
   return { ...rest, needs: { protocol, id } } as unknown as Message
 }

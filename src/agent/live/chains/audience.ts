@@ -18,7 +18,7 @@ export interface Report {
   readonly reached: number
   readonly of: number
   readonly missing: readonly string[]
-  /** The copies of the topic's retained values. Older agents leave it out. */
+  /** The copies of the topic's retained values. */
   readonly copies?: Copies
 }
 

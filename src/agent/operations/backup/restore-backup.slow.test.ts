@@ -110,7 +110,7 @@ test('the values of keys come back, and other files of their folder do not', asy
 test("the list of machines that have had the authority's key comes back, and tokens do not", async (t) => {
   const target = temporaryDirectory(t)
   await restore(await backupOf(directoryWith(t, { 'trust/key-holders': 's1\ns2\n', 'trust/tokens': 'old', 'api-token': 'old' })), target)
-  assert.deepEqual(entriesOf(target), ['catalog', 'catalog.synced', 'journal', 'reserve', 'trust', 'trust/key-holders'])
+  assert.deepEqual(entriesOf(target), ['catalog', 'catalog.synced', 'journal', 'migrated', 'reserve', 'trust', 'trust/key-holders'])
   assert.equal(fs.readFileSync(join(target, 'trust/key-holders'), 'utf8'), 's1\ns2\n')
 })
 
@@ -153,7 +153,7 @@ test('a restore clears the remains of one that was killed while it moved its ent
   const target = directoryWith(t, remains)
   await assert.rejects(backupOf(target), { code: 'restore-unfinished' })
   await restore(archive, target)
-  assert.deepEqual(entriesOf(target), ['catalog', 'catalog.synced', 'gossip', 'gossip/tags', 'journal', 'reserve'])
+  assert.deepEqual(entriesOf(target), ['catalog', 'catalog.synced', 'gossip', 'gossip/tags', 'journal', 'migrated', 'reserve'])
   assert.equal(fs.readFileSync(join(target, 'gossip/tags'), 'utf8'), 'new')
   await assert.rejects(restore(archive, directoryWith(t, { ...remains, journal: 'theirs' })), /it holds journal/)
 })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdtempDisposableSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempDisposableSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -57,6 +57,7 @@ test('old records get their missing fields, and steps that run again change noth
   assert.deepEqual(await stateOf(directory), MIGRATED)
   const look = (): unknown => [statSync(join(directory, 'catalog')).ino, readFileSync(join(directory, 'trust/tokens'), 'utf8')]
   const before = look()
+  rmSync(join(directory, 'migrated'))
   await migrate(directory)
   assert.deepEqual(look(), before)
   assert.match(readFileSync(join(directory, 'trust/tokens'), 'utf8'), /^\{"used":"used","by":"web"\}$/m, '0.6.0 still sees the use')
@@ -82,11 +83,11 @@ test('a process that is killed before or after any rename loses nothing', async 
   let kills = 0
   for (; ; kills++) {
     const directory = await oldDirectory(t)
-    const { status, signal } = spawnSync(process.execPath, ['--input-type=module', '--eval', script, directory, String(kills)])
+    const { signal, status, stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', script, directory, String(kills)])
+    assert.equal(existsSync(join(directory, 'migrated')), signal === null, String(stderr))
     await migrate(directory)
     assert.deepEqual(await stateOf(directory), MIGRATED)
-    if (signal === null) break
-    assert.equal(status, null)
+    if (status === 0) break
   }
   assert.ok(kills >= 4, 'the ledger and the tokens were each replaced')
 })

@@ -8,7 +8,7 @@
  * - It replaces each file atomically, and has synced it when it resolves.
  * - The last release can read its result, because a failed trial of an upgrade returns to that release on the same directory.
  */
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 
 type Step = (directory: string) => Promise<void>
@@ -27,4 +27,5 @@ export async function migrate(directory: string): Promise<void> {
   const done = Number(await readFile(mark, 'utf8').catch(() => '')) || 0
   if (done >= STEPS.length) return
   for (const step of STEPS.slice(done)) await step(directory)
+  await writeFile(mark, `${STEPS.length}\n`).catch(() => undefined)
 }
