@@ -14,6 +14,7 @@ import type { Decisions } from './cluster/etcd/decisions.ts'
 import { decisionsOf } from './cluster/etcd/lazy-decisions.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import { startImages } from './images/distribution/start-images.ts'
+import type { ReplicasParts } from './deliveries/cache/outages/answer-replicas.ts'
 import { startReplicas } from './deliveries/cache/outages/start-replicas.ts'
 import type { CacheService } from './deliveries/cache/start-cache.ts'
 import type { ImageService } from './images/distribution/start-images.ts'
@@ -71,7 +72,7 @@ export async function openAgentServices(context: AgentContext, parts: ServicePar
   const board = new BoardService(observed)
   if (hadUploads(config.dataDirectory)) await uploads()
   const images = await startMirror(context, services, access, board)
-  const cache = await startHttpCache(context, services, board)
+  const cache = await startHttpCache(context, services, access, board)
   context.onStop('cache', () => cache?.close(config.shutdownTimeoutMs / 4))
   const live = createLive(context, parts, node)
   context.onStop('topics and streams', () => live.close())
@@ -161,17 +162,24 @@ async function startMirror(
 async function startHttpCache(
   context: AgentContext,
   { node, contents }: NodeServices,
+  access: AgentAccess | undefined,
   board: BoardService,
 ): Promise<CacheService | undefined> {
   const { config } = context
   const { dataDirectory, staleTagsMs: staleMs } = config
   const freeBytes = async (): Promise<number> => (await import('./transfer/store/space/free-space.ts')).freeBytes(dataDirectory)
   const shared = { calls: node.calls, clock: systemClock, log: context.log('cache'), staleMs, freeBytes }
-  const replicas = startReplicas({ ...shared, dataDirectory })
+  let cache: CacheService | undefined
+  const trust: ReplicasParts['trust'] = access && {
+    sign: (text) => access.events.sign(text),
+    isSignedBySeed: (text, proof) => access.events.isSignedBySeed(text, proof),
+    readAgain: async (...asked) => cache?.readAgain(...asked),
+  }
+  const replicas = startReplicas({ ...shared, dataDirectory, trust })
   if (config.cache.length === 0) return undefined
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
   const { isOwnRequest } = await import('./base/serving/peer-user.ts')
-  return startCache({
+  cache = await startCache({
     ...shared,
     replicas,
     address: config.cacheBind,
@@ -186,6 +194,7 @@ async function startHttpCache(
     budget: processBudget,
     observer: cacheObserver(context.metrics, board),
   })
+  return cache
 }
 
 function createLive(context: AgentContext, { dataPlane, gossip, access }: ServiceParts, { calls, time }: Node): LiveService {

@@ -19,7 +19,8 @@ import { cacheOf, needsClients, newUser } from './testing/cache-clients.ts'
 import { FileServer, type FileFault } from './testing/file-server.ts'
 import { publishCondaPackage, publishDeb, publishNpmPackage, publishWheel } from './testing/sample-packages.ts'
 
-const FILE_BYTES = 2 * MIB
+/** Each member that wants a file, and the seed, also reads its first 256 KiB. All of that has to stay below half a copy. */
+const FILE_BYTES = 4 * MIB
 /** hf writes pieces of 10 MiB, and after a cut it asks only for the rest. */
 const RESUMED_BYTES = 12 * MIB
 const TOKEN = 'hf_reader'
@@ -205,9 +206,8 @@ print(len(list(hub.list_repo_tree("team/model", recursive=True))))`
 
   await all.test(variation('get of an hf:// source reads the hub itself, although HF_ENDPOINT names the cache'), async (t) => {
     hub.commit('team/direct', { 'config.json': '{}' })
-    const before = hub.requests.length
     await assertGot(await run(t, a, 'polycast get hf://team/direct -o "$HOME/model"'), { 'model/config.json': '{}' })
-    assert.ok(!hub.requests.slice(before).some(({ headers }) => 'cdn-loop' in headers))
+    assert.ok(!hub.requests.some(({ url, headers }) => url.includes('team/direct') && 'cdn-loop' in headers))
   })
 
   await all.test('a gated model that the cluster has is given only for a token that the hub accepts', needsClients('hf'), async (t) => {
