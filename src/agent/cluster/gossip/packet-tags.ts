@@ -114,7 +114,7 @@ export class PacketTags {
 }
 
 function isBare(versions: readonly number[]): boolean {
-  return !hasFeature(splitVersions(versions).protocol, 'signed-replies')
+  return !hasFeature(splitVersions(versions).protocol, 'packet-tags')
 }
 
 function tagOf(key: Uint8Array, packet: Uint8Array): Uint8Array {

@@ -23,6 +23,10 @@ const FEATURES = {
   retirements: 9,
   /** In a secured cluster it signs its replies to queries, so an unsigned reply in its name is forged. */
   'signed-replies': 9,
+  /** It answers the query `_serf_polycast_admission`. Older agents take every member's events. */
+  'event-admission': 9,
+  /** It tags its unencrypted packets to loopback, so a packet from its address without a tag is forged. */
+  'packet-tags': 9,
   /** In a secured cluster it signs its topics and streams, checks those of others, and keeps the proofs of its copies. */
   'signed-chains': 9,
 } as const

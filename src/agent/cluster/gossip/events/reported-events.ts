@@ -141,7 +141,7 @@ export class ReportedEvents {
    * Older agents are not asked, since they take every event.
    */
   async refusals(name: string, options: EventOptions): Promise<EventReport | undefined> {
-    const asked = this.#options.gossip.members().filter(({ protocol }) => hasFeature(protocol, 'signed-replies'))
+    const asked = this.#options.gossip.members().filter(({ protocol }) => hasFeature(protocol, 'event-admission'))
     const roll = new RollCall(parseSelector('all'), asked, { requiresAll: options.requiresAll })
     await this.#ask(ADMISSION_QUERY, { name }, [], roll, askingOf(options, REPORT_MS))
     const { members } = roll
