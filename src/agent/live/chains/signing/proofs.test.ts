@@ -76,7 +76,7 @@ test('of the notices in the name of a publisher only its own count, and a listen
   const bed = new SigningBed(t)
   bed.older.add('old')
   const [a, b, old] = [await bed.start('a'), await bed.start('b'), await bed.start('old')]
-  for (const name of [...'bcdefghi', 'old']) {
+  for (const name of 'b c d e f g h i old'.split(' ')) {
     if (!bed.up.has(name)) bed.up.set(name, () => ({ isKept: true }))
     bed.gossip(name, '_polycast/listens/topic', utf8Encode('["T"]'))
   }
@@ -185,7 +185,7 @@ test('a copy that was planted at a holder of 0.6.0 is not delivered after its up
 })
 
 test('among many members of 0.6.0, an upgraded one holds a copy too, and upgraded readers find it', async (t) => {
-  const older = [...'cdefgijklnopqrstuvw']
+  const older = Array.from({ length: 40 }, (_, index) => `old-${index}`)
   const bed = new SigningBed(t)
   for (const name of older) bed.older.add(name)
   for (const name of older) bed.up.set(name, (method) => (method === 'chain.keep' ? { isKept: true } : null))

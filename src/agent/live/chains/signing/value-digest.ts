@@ -6,11 +6,19 @@ import type { LastValues, Value } from '../../../../core/live/last-values.ts'
 const HEAD_BYTES = 32
 /** A value up to this length is hashed without an allocation. */
 const scratch = Buffer.allocUnsafeSlow(4096)
+/** Two holders ask for the same seal, and many readers check the same copy. */
+const lastDigests: WeakMap<LastValues, { readonly version: string; readonly digest: string }> = new WeakMap()
 
 /** The SHA-256 of the hashes of the values from a sequence number on, in base64. Each value is hashed once in its life. */
 export function digestOf(table: LastValues, fromSeq: number): string {
+  // A new value raises `upTo`, and a removal lowers `size`.
+  const version = `${table.upTo} ${table.size} ${fromSeq}`
+  const last = lastDigests.get(table)
+  if (last?.version === version) return last.digest
   const hashes = table.all().map((value) => (value.seq < fromSeq ? '' : (value.hash ??= hashOf(value))))
-  return hash('sha256', Buffer.from(hashes.join(''), 'latin1'), 'base64')
+  const digest = hash('sha256', Buffer.from(hashes.join(''), 'latin1'), 'base64')
+  lastDigests.set(table, { version, digest })
+  return digest
 }
 
 function hashOf({ seq, time, at, ttlMs, record }: Value): string {
