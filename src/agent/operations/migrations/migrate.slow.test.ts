@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdtempDisposableSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
@@ -31,8 +31,8 @@ const MIGRATED = {
 
 /** A data directory in the forms of the first releases. */
 async function oldDirectory(t: TestContext, ledger: readonly object[] = LEDGER): Promise<string> {
-  const { path, remove } = mkdtempDisposableSync(join(tmpdir(), 'polycast-test-'))
-  t.after(remove)
+  const path = mkdtempSync(join(tmpdir(), 'polycast-test-'))
+  t.after(() => rmSync(path, { recursive: true }))
   const log = await RecordLog.open(join(path, 'catalog'), () => undefined)
   await log.rewrite(ledger).finally(() => log.close())
   await new TrustFiles(path).add('tokens', [...TOKENS.map((entry) => JSON.stringify(entry)), '{"made":{"id":"cut'])
