@@ -9,7 +9,7 @@ import { Cluster, MIB, sampleBytes, type CliResult } from '../testing/cluster.ts
 import { needs } from '../testing/shell.ts'
 import { WindowsMachine } from './testing/windows-machine.ts'
 
-const WITH_WINE = process.arch === 'x64' ? needs('wine', 'micromamba') : { skip: 'NOT RUN: Wine runs node.exe only on x64' }
+const WITH_WINE = process.arch === 'x64' ? needs('wine') : { skip: 'NOT RUN: Wine runs node.exe only on x64' }
 
 /** The files of the source, each with the mode that it must arrive with. */
 const SITE: Readonly<Record<string, readonly [mode: number, content: Buffer]>> = {
