@@ -14,7 +14,7 @@ import type { Decisions } from './cluster/etcd/decisions.ts'
 import { decisionsOf } from './cluster/etcd/lazy-decisions.ts'
 import type { GossipClient } from './cluster/gossip/gossip-client.ts'
 import { startImages } from './images/distribution/start-images.ts'
-import type { ReplicasParts } from './deliveries/cache/outages/answer-replicas.ts'
+import type { TrustParts } from './deliveries/cache/outages/answer-trust.ts'
 import { startReplicas } from './deliveries/cache/outages/start-replicas.ts'
 import type { CacheService } from './deliveries/cache/start-cache.ts'
 import type { ImageService } from './images/distribution/start-images.ts'
@@ -169,17 +169,18 @@ async function startHttpCache(
   const { dataDirectory, staleTagsMs: staleMs } = config
   const freeBytes = async (): Promise<number> => (await import('./transfer/store/space/free-space.ts')).freeBytes(dataDirectory)
   const shared = { calls: node.calls, clock: systemClock, log: context.log('cache'), staleMs, freeBytes }
-  let cache: CacheService | undefined
-  const trust: ReplicasParts['trust'] = access && {
+  // A seed without a cache of its own has no upstream to read.
+  let readAgain: TrustParts['readAgain'] = () => Promise.resolve()
+  const trust: TrustParts | undefined = access && {
     sign: (text) => access.events.sign(text),
     isSignedBySeed: (text, proof) => access.events.isSignedBySeed(text, proof),
-    readAgain: async (...asked) => cache?.readAgain(...asked),
+    readAgain: (...asked) => readAgain(...asked),
   }
   const replicas = startReplicas({ ...shared, dataDirectory, trust })
   if (config.cache.length === 0) return undefined
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
   const { isOwnRequest } = await import('./base/serving/peer-user.ts')
-  cache = await startCache({
+  const cache = await startCache({
     ...shared,
     replicas,
     address: config.cacheBind,
@@ -194,6 +195,7 @@ async function startHttpCache(
     budget: processBudget,
     observer: cacheObserver(context.metrics, board),
   })
+  readAgain = cache.readAgain
   return cache
 }
 

@@ -4,8 +4,9 @@ import { once } from 'node:events'
 import { closeSync, fchmodSync, fstatSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { TestApi } from '../../agent/api/http/testing/test-api.ts'
 import { MAIN } from '../testing/test-cli.ts'
+
+const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
 
 test('an export or an archive for support that the shell sends into a file makes that file private', async (t) => {
   const api = await TestApi.open(t, ['seed1'])

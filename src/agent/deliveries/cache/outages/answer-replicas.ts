@@ -131,7 +131,7 @@ export class AnswerReplicas {
       if (last === undefined) return undefined
       // A mark that stands for this node's own bulky answer renews that answer, and must not replace it.
       const version = last.withheld ?? last.version
-      const givenAt = isVouched ? await this.#trust!.provenTime(key, version, last.voucher) : clock.now() - last.ageMs
+      const givenAt = isVouched ? await this.#trust.provenTime(key, version, last.voucher) : clock.now() - last.ageMs
       return givenAt === undefined ? undefined : { name, version, givenAt, isVouched, ageMs: clock.now() - givenAt }
     }
     const hasSeeds = calls.seeds().length > 0

@@ -3,7 +3,7 @@
  * chooses the code that its clients install. So a node takes only answers that a seed has read at the upstream itself.
  *
  * A member tells a seed its request, and the seed repeats that. The seed keeps the answer only if it has the member's version, so nobody
- * reads through a seed what it cannot read itself. A seed gives each standby a *voucher* with the answer, which counts when no seed is left.
+ * reads through a seed what it cannot read itself. Standbys get a *voucher* with each answer, which counts when no seed is left.
  */
 import { z } from 'zod'
 import type { Inferred } from '../../../base/inferred.ts'
