@@ -413,6 +413,9 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
 
 test('every operation of the document answers as the document says', async (t) => {
   const api = await TestApi.open(t, ['n1', 'n2', 'n3'])
+  // Only n1 has the services for images and for seeds. A pull and a new seed wait until each member has answered.
+  for (const name of ['n2', 'n3']) api.bed.node(name).handlers.set('seed.copy', () => Promise.resolve(true))
+  api.bed.node('n2').handlers.set('images.bring', () => Promise.reject(fail('image-not-found', { name: 'team/app', where: 'here' })))
   const source = await api.bed.file('f', randomBytes(3 * KIB))
   api.bed.cluster.source(URL_A, randomBytes(2 * KIB))
   const { contentId } = await api.bed.of('n1').get({ source: URL_A }).done
