@@ -11,7 +11,7 @@ import { replaceFile } from './replace-file.mjs'
 /** Native addons cannot be bundled. AWS's packages are larger than all the rest, and run in a short-lived thread of their own. */
 const INSTALLED = /^(?:koffi|@napi-rs\/|@aws-sdk\/|@smithy\/|bufferutil$|utf-8-validate$)/
 /** Libraries that the program loads by `require` at their first use. A module below dist/ stands for each, as an entry of its own. */
-const REQUIRED_LATER = { zod: 'agent/base/schema-parts.js' }
+const REQUIRED_LATER = { zod: 'agent/schemas/schema-parts.js' }
 /** Modules that are loaded when one of their exports is first used, although they are imported. Most agents never use them. */
 const IMPORTED_LATER = /^(let \w+ = )require\("(re2js|node:(?:child_process|dns\/promises|https|tls))"\);$/gm
 const OUTPUT = /** @type {const} */ ({ format: 'cjs', strict: true, comments: false, dynamicImportInCjs: false })

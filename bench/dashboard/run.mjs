@@ -7,7 +7,7 @@ import { connect, createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { chromium } from 'playwright-core'
 import { SimulatedCluster } from '../../dist/agent/operations/board/testing/simulated-cluster.js'
-import { systemClock } from '../../dist/agent/base/time/clock.js'
+import { systemClock } from '../../dist/system/time/clock.js'
 
 const [nodeCount = 1000, seconds = 30] = process.argv.slice(2).map(Number)
 const WARM_UP_MS = 10_000

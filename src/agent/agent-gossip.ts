@@ -1,26 +1,26 @@
 /** Sets up an agent's gossip, and the parts that depend on it alone: the reach of multicast, event handlers and Serf's RPC. */
 import type { AgentAccess } from './security/access/agent-access.ts'
 import { apiTokenFile } from './security/access/api-token.ts'
-import { formatAddress, parseListenAddress } from './base/addresses.ts'
-import { systemClock, awakeClock } from './base/time/clock.ts'
+import { formatAddress, parseListenAddress } from '../system/network/addresses.ts'
+import { systemClock, awakeClock } from '../system/time/clock.ts'
 import type { AgentConfig } from './operations/config/options.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import type { MemberPlace } from './transfer/data-plane/links/member-places.ts'
-import { asPolycastError } from './base/errors.ts'
+import { asPolycastError } from '../system/errors.ts'
 import { GossipClient, type StartGossipOptions } from './cluster/gossip/gossip-client.ts'
 import type { GossipWorkerOptions } from './cluster/gossip/gossip-protocol.ts'
 import { parseHandler } from './cluster/gossip/handlers/handler-spec.ts'
 import { asMember } from './cluster/gossip/gossip-member.ts'
 import { EventHandlers } from './cluster/gossip/handlers/handlers.ts'
-import { runScript } from './base/script.ts'
-import { logFunctionOf } from './base/monitoring/log.ts'
+import { runScript } from '../system/script.ts'
+import { logFunctionOf } from './monitoring/log.ts'
 import { isLive } from './cluster/calls/member-calls.ts'
 import { swarmAddressOf, type Member } from './cluster/membership/member.ts'
 import type { SerfRpcServer } from './cluster/serf-rpc/rpc-server.ts'
 import type { OwnTags } from './operations/startup/own-tags.ts'
 import { ReachRelay } from './transfer/data-plane/multicast/reach-relay.ts'
 import { gossipSettings } from './operations/config/worker-settings.ts'
-import { onAbort, within } from './base/waiting.ts'
+import { onAbort, within } from '../system/waiting.ts'
 import type { AgentContext } from './agent-context.ts'
 
 /** How long the start waits for the join, so that a ready node usually knows the members. Joining continues afterwards. */
@@ -155,7 +155,7 @@ export async function serveSerfRpc(context: AgentContext, gossip: GossipClient, 
   if (address === undefined) return undefined
   // Few nodes serve Serf's RPC, so the modules are loaded only here.
   const [{ readAuthKey }, { startSerfRpc }] = await Promise.all([
-    import('./base/keys/auth-key.ts'),
+    import('./credentials/keys/auth-key.ts'),
     import('./cluster/serf-rpc/rpc-server.ts'),
   ])
   const log = context.log('serf-rpc')

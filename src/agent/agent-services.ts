@@ -1,10 +1,10 @@
 /** Opens the services of an agent: deliveries, uploads, images, the cache, topics and streams, and the views of them. */
 import type { AgentAccess } from './security/access/agent-access.ts'
-import { isLoopback } from './base/addresses.ts'
+import { isLoopback } from '../system/network/addresses.ts'
 import { BoardService } from './operations/board/board-service.ts'
-import { processBudget } from './base/memory/memory-budget.ts'
-import { systemClock } from './base/time/clock.ts'
-import { systemUptime } from './base/time/steady-time.ts'
+import { processBudget } from '../system/memory/memory-budget.ts'
+import { systemClock } from '../system/time/clock.ts'
+import { systemUptime } from '../system/time/steady-time.ts'
 import type { AgentDataPlane } from './transfer/data-plane/data-plane-client.ts'
 import { hadUploads } from './deliveries/orders/uploading/unfinished-uploads.ts'
 import type { Uploads } from './deliveries/orders/uploading/uploads.ts'
@@ -179,7 +179,7 @@ async function startHttpCache(
   const replicas = startReplicas({ ...shared, dataDirectory, trust })
   if (config.cache.length === 0) return undefined
   const { startCache } = await import('./deliveries/cache/start-cache.ts')
-  const { isOwnRequest } = await import('./base/serving/peer-user.ts')
+  const { isOwnRequest } = await import('../system/serving/peer-user.ts')
   const cache = await startCache({
     ...shared,
     replicas,

@@ -1,9 +1,9 @@
 /** The two sides of a trial in the process of an agent: the old program that runs it, and the new one that undergoes it. */
 import type { Agent } from './agent.ts'
-import { asPolycastError, fail, type PolycastError } from './base/errors.ts'
-import type { Logger } from './base/monitoring/log.ts'
-import { awakeClock } from './base/time/clock.ts'
-import { pause } from './base/waiting.ts'
+import { asPolycastError, fail, type PolycastError } from '../system/errors.ts'
+import type { Logger } from './monitoring/log.ts'
+import { awakeClock } from '../system/time/clock.ts'
+import { pause } from '../system/waiting.ts'
 import { noteGoodRun, noteReady, STABLE_MS } from './deliveries/upgrades/crash-count.ts'
 import type { OwnProgram } from './deliveries/upgrades/own-program.ts'
 import type { Trial } from './deliveries/upgrades/program-folder.ts'

@@ -6,8 +6,8 @@ import test from 'node:test'
 import type { EventSent } from '../agent/api/http/schemas/schemas-gossip.ts'
 
 const { TestApi } = await import('../agent/api/http/testing/test-api.ts')
-const { until } = await import('../agent/base/testing/test-time.ts')
-const { fail } = await import('../agent/base/errors.ts')
+const { until } = await import('../system/testing/test-time.ts')
+const { fail } = await import('../system/errors.ts')
 const { jsonLines, run, start } = await import('./testing/test-cli.ts')
 
 const AT = 1_700_000_000_000

@@ -12,8 +12,8 @@ import { createProgram } from './program.ts'
 
 const { TestApi } = await import('../agent/api/http/testing/test-api.ts')
 const { jsonLines, MAIN, run, start } = await import('./testing/test-cli.ts')
-const { until } = await import('../agent/base/testing/test-time.ts')
-const { fail } = await import('../agent/base/errors.ts')
+const { until } = await import('../system/testing/test-time.ts')
+const { fail } = await import('../system/errors.ts')
 const { URL_A } = await import('../agent/deliveries/orders/testing/test-bed.ts')
 
 const KIB = 1024
@@ -518,8 +518,8 @@ test('until something fails, commands other than agent load no agent code except
   assert.deepEqual(
     others.toSorted(),
     [
-      'agent/base/time/local-time',
-      'agent/base/waiting',
+      'system/time/local-time',
+      'system/waiting',
       'core/lib/difference-terms',
       'core/lib/escaped-text',
       'core/lib/hazards/hazard-table',
@@ -528,9 +528,11 @@ test('until something fails, commands other than agent load no agent code except
       'core/lib/quantities',
       'core/lib/transfer-pace',
       'core/lib/yielding-words',
-      'outputs/disk/addons',
-      'outputs/disk/native-calls',
-    ].map((name) => join(import.meta.dirname, `../${name}.js`)),
+      'system/native/addons',
+      'system/native/native-calls',
+    ]
+      .toSorted()
+      .map((name) => join(import.meta.dirname, `../${name}.js`)),
   )
   assert.ok(seen.size > 8, 'the walk found what is there')
 })

@@ -53,7 +53,7 @@ async function main(argv: readonly string[]): Promise<void> {
     // A node that could not start must exit, even if parts of it still run. Otherwise it would hold its ports and directory unnoticed.
     if (isAgent) process.exit()
     // Node would not exit before the file system of a source that hangs has answered.
-    if (argv[2] === 'send' && (await import('../outputs/mounts/hung-disks.ts')).isWaitingForDisk())
+    if (argv[2] === 'send' && (await import('../system/mounts/hung-disks.ts')).isWaitingForDisk())
       (await import('../agent/operations/startup/forced-exit.ts')).forceExit(process.exitCode)
   }
 }
@@ -123,7 +123,7 @@ function finishShortWrites(): void {
 }
 
 async function endWith(error: Error, stream: string): Promise<void> {
-  const { fail } = await import('../agent/base/errors.ts')
-  const { explainError } = await import('../agent/base/errno.ts')
+  const { fail } = await import('../system/errors.ts')
+  const { explainError } = await import('../system/errno.ts')
   process.exit(await report(fail('output-failed', { stream, reason: explainError(error) }), false))
 }

@@ -3,7 +3,7 @@
 /** Ends the process unless the hash loads. Its binaries are optional packages, so `npm install --omit=optional` installs none. */
 export async function requireHash(): Promise<void> {
   try {
-    await import('../agent/base/blake-hash.ts')
+    await import('../system/native/blake-hash.ts')
   } catch {
     // The executable carries the binary, and has said why it cannot load it.
     if (process.getBuiltinModule('node:sea').isSea()) process.exit(1)

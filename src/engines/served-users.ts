@@ -1,6 +1,6 @@
 /** Finds the users whom the mirror is to serve like root, because they run an engine without root (docs/specs/12-images.md §4). */
 import { ENGINE_SETTINGS_DIRECTORY } from '../core/lib/mirror/registry-settings.ts'
-import { findAccount } from '../outputs/disk/accounts.ts'
+import { findAccount } from '../system/files/accounts.ts'
 import type { Machine } from './machine.ts'
 import { EngineFailure } from './setup-failure.ts'
 

@@ -22,10 +22,10 @@ import { crc32 } from 'node:zlib'
 import { pathToBytes } from '../core/lib/path-bytes.ts'
 import { appendTo } from '../core/lib/multimaps.ts'
 import { matchesChecksum, withChecksum } from '../core/wire/json-checksum.ts'
-import type { Look, Stamp } from './disk/look.ts'
-import { hasSameBytes } from './disk/look.ts'
+import type { Look, Stamp } from '../system/files/look.ts'
+import { hasSameBytes } from '../system/files/look.ts'
 import type { GivenMode } from './disk/rights.ts'
-import { writeAside } from './disk/write-aside.ts'
+import { writeAside } from '../system/files/write-aside.ts'
 import { Mounts } from './mounts/mounts.ts'
 
 /** One file, directory or link that a delivery has written. */

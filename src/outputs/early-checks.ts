@@ -5,14 +5,14 @@
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path/posix'
 import { allows } from '../core/lib/hazards/hazard-table.ts'
-import { Directory, isWithin } from './disk/directory.ts'
-import { about, notWritable, OutputFailure } from './failures.ts'
-import { lookAt, type Look } from './disk/look.ts'
+import { Directory, isWithin } from '../system/files/directory.ts'
+import { about, notWritable, OutputFailure } from '../system/failures.ts'
+import { lookAt, type Look } from '../system/files/look.ts'
 import { absentDisks } from './mounts/absent-disks.ts'
 import { Mounts } from './mounts/mounts.ts'
 import type { Placing } from './placing.ts'
 import { orderedRights } from './disk/rights.ts'
-import { pooled } from './mounts/pool-calls.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
 
 /**
  * Rejects, as an output would, if the destination cannot be written. Its parent directory must exist. `isTree` is undefined while it is

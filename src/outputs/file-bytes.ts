@@ -4,8 +4,8 @@
  */
 import type { FileHandle } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
-import { withoutZeros } from './disk/holes.ts'
-import { cloneLargeInto } from './disk/shared-blocks.ts'
+import { withoutZeros } from '../system/files/holes.ts'
+import { cloneLargeInto } from '../system/files/shared-blocks.ts'
 import type { Job, FileCopy } from './job.ts'
 import type { OutputSource, Range } from './output-source.ts'
 

@@ -6,7 +6,7 @@ import { test, type TestContext } from 'node:test'
 import { formatLine } from './delivered.ts'
 import { differencesAt } from './differences.ts'
 import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
-import { lookOf } from './disk/look.ts'
+import { lookOf } from '../system/files/look.ts'
 import { writeOutput, type OutputOptions } from './output.ts'
 import { SampleHost, SampleSource, temporaryDirectory, treeOf, type Files } from './testing/sample-source.ts'
 

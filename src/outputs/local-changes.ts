@@ -5,12 +5,12 @@
  */
 import * as fs from 'node:fs'
 import { findDelivered, matchesStamp, type Delivered, type DeliveredEntry } from './delivered.ts'
-import { readLink } from './disk/directory.ts'
-import { hasSameBytes, isReliable, isSame, type Look } from './disk/look.ts'
-import { errnoName } from './failures.ts'
+import { readLink } from '../system/files/directory.ts'
+import { hasSameBytes, isReliable, isSame, type Look } from '../system/files/look.ts'
+import { errnoName } from '../system/failures.ts'
 import { checksumOf } from './file-bytes.ts'
-import type { NativePath } from './native-path.ts'
-import { pooled } from './mounts/pool-calls.ts'
+import type { NativePath } from '../system/files/native-path.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 

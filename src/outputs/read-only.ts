@@ -3,10 +3,10 @@
  * delivered or are read-only at the source too. Root does not need it, and a directory that only the machine has protected stays protected.
  */
 import type { Delivered } from './delivered.ts'
-import type { Directories, Directory } from './disk/directory.ts'
+import type { Directories, Directory } from '../system/files/directory.ts'
 import { isOwn } from './disk/permissions.ts'
 import type { Entries } from './phases/planned-entries.ts'
-import { pooled } from './mounts/pool-calls.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
 
 const MAY_WRITE = 0o200
 

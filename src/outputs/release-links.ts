@@ -3,13 +3,13 @@
  * settings and data, under names for which a build often has samples.
  */
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path/posix'
-import { isWithin, readLink } from './disk/directory.ts'
+import { isWithin, readLink } from '../system/files/directory.ts'
 import { pathFromBytes } from '../core/lib/path-bytes.ts'
-import { OutputFailure } from './failures.ts'
-import { lookAt } from './disk/look.ts'
-import { nativePath } from './native-path.ts'
-import { pooled } from './mounts/pool-calls.ts'
-import { MAX_LINKS } from './mounts/hung-disks.ts'
+import { OutputFailure } from '../system/failures.ts'
+import { lookAt } from '../system/files/look.ts'
+import { nativePath } from '../system/files/native-path.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
+import { MAX_LINKS } from '../system/mounts/hung-disks.ts'
 
 /** The directory with the folders of a destination's releases, and the history beside it. */
 export const RELEASES = 'releases'

@@ -1,10 +1,10 @@
 /** Removes files and directories, without ever leaving the opened directory or entering another file system. */
 import { join } from 'node:path'
-import { namesIn, type Directory } from './disk/directory.ts'
-import { errnoName, isGone } from './failures.ts'
-import { lookAt, type Look } from './disk/look.ts'
+import { namesIn, type Directory } from '../system/files/directory.ts'
+import { errnoName, isGone } from '../system/failures.ts'
+import { lookAt, type Look } from '../system/files/look.ts'
 import { isOwn, unlinkingIn, type MayUnlink } from './disk/permissions.ts'
-import { pooled } from './mounts/pool-calls.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
 
 /** Whether an entry, given by its real path, may be removed. A directory's entries are asked about separately. */
 export type MayGo = (path: string, found: Look) => Promise<boolean>

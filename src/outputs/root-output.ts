@@ -1,6 +1,6 @@
 /** Limits an output of several sources into one of the roots to the changes that an output of each source could make there. */
-import { namesIn } from './disk/directory.ts'
-import { notWritable } from './failures.ts'
+import { namesIn } from '../system/files/directory.ts'
+import { notWritable } from '../system/failures.ts'
 import { shownPath, type Job } from './job.ts'
 import type { Entries } from './phases/planned-entries.ts'
 import type { Placing } from './placing.ts'

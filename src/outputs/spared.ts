@@ -5,7 +5,7 @@ import type { Job } from './job.ts'
 import type { Entries } from './phases/planned-entries.ts'
 import type { Placing } from './placing.ts'
 import { Selection } from './selection.ts'
-import { isWithin } from './disk/directory.ts'
+import { isWithin } from '../system/files/directory.ts'
 
 const selections = new WeakMap<readonly string[], Selection>()
 

@@ -2,10 +2,10 @@
  * Detects names that a file system treats as one: `README` and `readme`, or two encodings of an accented letter. Inode numbers do not show
  * this, because some of these file systems invent one for each name. The directory listing does.
  */
-import { namesIn, type Directory } from './disk/directory.ts'
-import { lookAt } from './disk/look.ts'
+import { namesIn, type Directory } from '../system/files/directory.ts'
+import { lookAt } from '../system/files/look.ts'
 import { pathIn, type Job } from './job.ts'
-import { pooled } from './mounts/pool-calls.ts'
+import { pooled } from '../system/mounts/pool-calls.ts'
 
 /** An existing path, and a path of the content that has the same folded form. */
 export interface Respelling {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { OutputFailure } from './failures.ts'
+import { OutputFailure } from '../system/failures.ts'
 import { writeOutput } from './output.ts'
 import { SampleHost, SampleSource, stagesOf, temporaryDirectory, treeOf } from './testing/sample-source.ts'
 

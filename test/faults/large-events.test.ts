@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
-import type { ErrorBody } from '#src/agent/base/errors.js'
+import type { ErrorBody } from '#src/system/errors.js'
 import type { ClusterEvent, EventSent } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import { Cluster, MIB, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 

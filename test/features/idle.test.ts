@@ -94,7 +94,7 @@ test('an idle agent is woken by few timers, and has loaded nothing that it does 
     t.diagnostic(`${thread}: ${perSecond.toFixed(1)} timers a second, ${modules.length} modules`)
     assert.ok(perSecond <= MAX_TIMERS_PER_SEC[thread], `${thread}: ${perSecond} timers a second`)
     assert.ok(
-      modules.some((url) => url.endsWith('agent/base/errors.js')),
+      modules.some((url) => url.endsWith('system/errors.js')),
       `${thread}: its modules are seen`,
     )
     const needless = modules.filter((url) => LOADED_LATER.test(url) || (thread !== 'main' && OF_MAIN.test(url)))

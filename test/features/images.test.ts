@@ -1,7 +1,7 @@
 /** Images through real agents: each layer leaves its registry once for the whole cluster, even if the agent that reads it fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gate } from '#src/agent/base/testing/test-time.js'
+import { gate } from '#src/system/testing/test-time.js'
 import type { ImageList } from '#src/agent/images/distribution/image-schemas.js'
 import { basic, digestOf, MockRegistry, refuse, sendBytes, type Fault } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { variation } from '#src/core/lib/testing/sampling.js'

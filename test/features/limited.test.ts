@@ -6,8 +6,8 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { CALL_RIGHTS } from '#src/agent/base/rights/call-rights.js'
-import { asPolycastError } from '#src/agent/base/errors.js'
+import { CALL_RIGHTS } from '#src/agent/credentials/rights/call-rights.js'
+import { asPolycastError } from '#src/system/errors.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import {
   Cluster,

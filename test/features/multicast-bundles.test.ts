@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { openGroupSocket, type GroupSocket } from '#src/agent/transfer/multicast/sockets/group-socket.js'
-import { listInterfaces } from '#src/agent/base/network/interfaces.js'
-import { systemCalls } from '#src/agent/transfer/multicast/sockets/system-calls.js'
+import { listInterfaces } from '#src/system/network/interfaces.js'
+import { systemCalls } from '#src/system/sockets/system-calls.js'
 import { freePort, until } from '../testing/cluster.ts'
 
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!

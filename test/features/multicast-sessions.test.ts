@@ -4,7 +4,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 import { test } from 'node:test'
 import { NodeSessions, type SenderHandle } from '#src/agent/transfer/multicast/session/session-client.js'
 import type { ReceiverSettings, SenderEvent, SessionPlace } from '#src/agent/transfer/multicast/session/session-protocol.js'
-import { listInterfaces } from '#src/agent/base/network/interfaces.js'
+import { listInterfaces } from '#src/system/network/interfaces.js'
 import { freePort } from '../testing/cluster.ts'
 
 const LOOPBACK = listInterfaces().find(({ isLoopback, family }) => isLoopback && family === 4)!

@@ -4,8 +4,8 @@ import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { issue } from '#src/agent/base/certificates/certificates.js'
-import { readJoinToken } from '#src/agent/base/certificates/join-token.js'
+import { issue } from '#src/agent/credentials/certificates/certificates.js'
+import { readJoinToken } from '#src/agent/credentials/certificates/join-token.js'
 import {
   Cluster,
   hashOf,

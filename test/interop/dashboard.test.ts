@@ -8,7 +8,7 @@ import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-c
 import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import type { Board } from '#src/agent/operations/board/board-data.js'
 import { SimulatedCluster } from '#src/agent/operations/board/testing/simulated-cluster.js'
-import { systemClock } from '#src/agent/base/time/clock.js'
+import { systemClock } from '#src/system/time/clock.js'
 import { digestOf, MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { openBrowser } from './testing/chromium.ts'
 import { Cluster, KIB, MAIN, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { isPolycastError } from '#src/agent/base/errors.js'
+import { isPolycastError } from '#src/system/errors.js'
 import { startSerfNode, type SerfNodeOptions } from '#src/agent/cluster/gossip/node/index.js'
 import type { SerfNode } from '#src/agent/cluster/gossip/node/index.js'
 import { nextAddress, until } from '../testing/cluster.ts'

@@ -8,7 +8,7 @@ import { shippedFiles, shippedPage } from '../../tools/packaging/npm-package.ts'
 const ROOT = path.join(import.meta.dirname, '../../..')
 
 /** Entries of the bundle that no module names. */
-const BUNDLED = ['dist/cli/command-line.js', 'dist/cli/ssh/host-entry.js', 'dist/agent/base/schema-parts.js']
+const BUNDLED = ['dist/cli/command-line.js', 'dist/cli/ssh/host-entry.js', 'dist/agent/schemas/schema-parts.js']
 
 interface Manifest {
   readonly bin: Record<string, string>

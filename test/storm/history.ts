@@ -2,7 +2,7 @@
  * The history of a storm: all that was asked of the agents, done to them, and seen of them. It is plain data, and the checks read nothing
  * else. Times are milliseconds since the storm's start. A time that is left out has not come yet.
  */
-import type { ErrorCode } from '#src/agent/base/error-table.js'
+import type { ErrorCode } from '#src/system/error-table.js'
 import type { Line } from '../testing/topic-lines.ts'
 
 /** Stands for the web server, the registry and the hub where a fault or a wait names its parties. */

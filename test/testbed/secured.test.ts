@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { systemCalls } from '#src/agent/transfer/multicast/sockets/system-calls.js'
+import { systemCalls } from '#src/system/sockets/system-calls.js'
 import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, MAIN, sha256, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { digestOf, type MockRegistry } from '#src/agent/images/distribution/testing/mock-registry.js'
-import { gate } from '#src/agent/base/testing/test-time.js'
+import { gate } from '#src/system/testing/test-time.js'
 import { tarOf, type TarFile } from '#src/core/differences/testing/tar-fixture.js'
 import { Random } from '#src/core/lib/random.js'
 import { KIB, until, type Agent } from './cluster.ts'

@@ -23,7 +23,7 @@ import type { SendOrder } from '#src/agent/deliveries/orders/order-requests.js'
 import type { DeliveryEvent, DeliveryInfo, GetInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
 import type { ContentList } from '#src/agent/api/http/schemas/schemas.js'
-import type { ErrorBody } from '#src/agent/base/errors.js'
+import type { ErrorBody } from '#src/system/errors.js'
 import { unlistedFiles } from './unlisted-files.ts'
 
 export const KIB = 1024

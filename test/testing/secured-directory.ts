@@ -2,8 +2,8 @@
 import { createPublicKey, randomBytes } from 'node:crypto'
 import { mkdir, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { issue, makeAuthority, makeKey } from '#src/agent/base/certificates/certificates.js'
-import type { SeedPlace } from '#src/agent/base/certificates/seed-places.js'
+import { issue, makeAuthority, makeKey } from '#src/agent/credentials/certificates/certificates.js'
+import type { SeedPlace } from '#src/agent/credentials/certificates/seed-places.js'
 import type { AgentStart, Cluster } from './cluster.ts'
 
 /** The facts that a real join leaves in a data directory. */

@@ -1,6 +1,6 @@
 /** Makes calls between members as a thief would, who has the data directory of one. */
 import type { TestContext } from 'node:test'
-import { readMaterial } from '#src/agent/base/certificates/read-material.js'
+import { readMaterial } from '#src/agent/credentials/certificates/read-material.js'
 import { LinkCalls } from '#src/agent/transfer/data-plane/links/link-calls.js'
 import { LinksNode } from '#src/agent/transfer/data-plane/testing/links-node.js'
 import type { Agent } from './cluster.ts'

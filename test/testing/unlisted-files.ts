@@ -1,7 +1,7 @@
 /** Compares a data directory with the table of its files. */
 import { readdirSync, type Dirent } from 'node:fs'
 import path from 'node:path'
-import { dataFileRow } from '#src/agent/base/files/data-files.js'
+import { dataFileRow } from '#src/agent/transfer/store/disk/data-files.js'
 
 /** The suffix of a file that is about to replace another. A kill may leave one. */
 const TEMPORARY = /\.(?:new|(?:new-)?[0-9a-f]{8,})$/

@@ -18,14 +18,20 @@ export interface Room {
 }
 
 /** Every room of the agent may import these, without naming them. */
-export const AGENT_GROUND: readonly string[] = ['src/core', 'src/outputs', 'src/agent/base']
+export const AGENT_GROUND: readonly string[] = [
+  'src/core',
+  'src/system',
+  'src/outputs',
+  'src/agent/schemas',
+  'src/agent/monitoring',
+  'src/agent/credentials',
+]
 
 /** The folders of `src/agent` from the ground up, each with the names of its rooms. A folder imports only folders before it. */
 export const WINGS: Readonly<Record<string, { readonly about: string; readonly rooms: string }>> = {
-  base: {
-    about: 'shared parts: errors, threads, the log and metrics, network interfaces, HTTP serving, certificates, tar',
-    rooms: 'threads monitoring network serving certificates tar',
-  },
+  schemas: { about: 'helpers for declaring shapes with zod', rooms: '' },
+  monitoring: { about: 'the log and the metrics', rooms: '' },
+  credentials: { about: 'certificates, keys and rights', rooms: '' },
   transfer: { about: 'reads, stores and moves bytes', rooms: 'sources store differences multicast data-plane' },
   cluster: {
     about: 'who the members are, and how they talk to each other',
@@ -142,40 +148,41 @@ export const ROOMS: readonly Room[] = [
     mayImport: ['src/core'],
   },
   {
+    folder: 'src/system',
+    about:
+      'general code: the table of errors, waiting and scripts; `time/`, `threads/`, `memory/`; `files/`, `mounts/` and `tar/`; `network/`: addresses, interfaces and dialling; `sockets/`: system calls that Node lacks; `serving/`: parts of HTTP servers; `native/`: addons and the C library',
+    mayImport: ['src/core'],
+  },
+  {
     folder: 'src/outputs',
     about: 'writes a content to a path: replaced, kept and removed files, rights, mounts, links (docs/operating/deliveries.md)',
-    mayImport: ['src/core'],
+    mayImport: ['src/core', 'src/system'],
   },
   {
     folder: 'src/engines',
     about:
       '`polycast image setup` and `check`: tells containerd, docker, podman, CRI-O and k3s of the mirror, and can undo that. `images/` loads images into an engine, and saves them from one',
-    mayImport: ['src/core', 'src/outputs'],
+    mayImport: ['src/core', 'src/system', 'src/outputs'],
   },
-  agentRoom(
-    'base',
-    'shared by all rooms of the agent: the tables of errors and log codes, clocks, waiting, the budget of memory, the driver of machines, addresses, small logs on disk',
-  ),
-  agentRoom('threads', 'starts worker threads, carries calls between them, and ends those that hang'),
-  agentRoom('monitoring', 'the log, and the table of metrics', 'threads'),
-  agentRoom(
-    'network',
-    "the machine's interfaces, the address that other members are told, dialling, and the words for a failed connection",
-  ),
-  agentRoom(
-    'serving',
-    'parts of every HTTP server here: listening, checks of the caller, bodies, ranges; the user at the other end of a socket',
-  ),
-  agentRoom(
-    'certificates',
-    "a secured cluster's authority, certificates and revocations, and the protocol of joining (docs/specs/15-trust.md)",
-    'network',
-  ),
-  agentRoom('tar', 'writes and reads tar and tar.gz as a stream'),
+  {
+    folder: 'src/agent/schemas',
+    about: 'the types of schemas, schemas that load zod late, and the fields that the API shares',
+    mayImport: ['src/core/lib'],
+  },
+  {
+    folder: 'src/agent/monitoring',
+    about: 'the log with the table of its codes, and the table of metrics',
+    mayImport: ['src/core', 'src/system'],
+  },
+  {
+    folder: 'src/agent/credentials',
+    about:
+      "`certificates/`: a secured cluster's authority, its revocations and the protocol of joining (docs/specs/15-trust.md); `keys/`: gossip keys and other secrets; `rights/`: who may make which call",
+    mayImport: ['src/core', 'src/system', 'src/outputs'],
+  },
   agentRoom(
     'sources',
     'reads files, http(s), FTP (`ftp/`), S3 (`s3/`) and hubs (`hub/`), large ones side by side (`ranges/`), through proxies too (`proxies/`); `kinds/` has a row for each scheme',
-    'threads network',
   ),
   agentRoom(
     'store',
@@ -185,27 +192,26 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'differences',
     'makes and applies differences between layers and between files, in threads of their own, while their bytes still arrive',
-    'threads store',
+    'store',
   ),
   agentRoom(
     'multicast',
     '`sockets/`: many datagrams per system call; `session/`: the thread that drives sessions; `discovery/` and `reach/` run in ' +
       "gossip's thread",
-    'threads network',
   ),
   agentRoom(
     'data-plane',
     'the thread that moves bytes. `rest/`: starts and ends it, and holds its port; `links/`: sockets and calls; `paths/`: parallel connections on lossy paths; `outbound/`: the ways to members that only dial; `sessions/`: drive the swarm; `publishing/`: ingest; `uploads/`: both ends of an upload; `lanes/`: threads for large contents and for many small files; `compression/`, `multicast/`, `live/`, `rates/`, `sharing/`, `meters/`, `buffers/`',
-    'threads monitoring network serving certificates sources store differences multicast',
+    'sources store differences multicast',
   ),
   agentRoom('membership', 'members, tags and selectors'),
   agentRoom(
     'gossip',
     'the thread that drives the gossip machine. `joining/`; `events/`: outcomes and large payloads; `handlers/`: scripts; ' +
       "`examination/`: the doctor's probes; `node/`: the library `polycast/gossip/node`",
-    'threads network serving membership multicast',
+    'membership multicast',
   ),
-  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'serving gossip'),
+  agentRoom('serf-rpc', "Serf's RPC protocol, for Serf's tools (docs/programming.md#working-with-serf)", 'gossip'),
   agentRoom(
     'calls',
     'calls to members by name, and the fields that many calls share; `compat/`: fallbacks for agents without a protocol number',
@@ -229,22 +235,17 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'etcd',
     'decisions that all nodes see in one order, where the option `catalog` names an etcd (docs/operating/sources.md#the-catalog)',
-    'network',
   ),
-  agentRoom(
-    'access',
-    'tokens of the HTTP API, signed orders and their limits (docs/specs/14-access.md)',
-    'membership certificates data-plane',
-  ),
+  agentRoom('access', 'tokens of the HTTP API, signed orders and their limits (docs/specs/14-access.md)', 'membership data-plane'),
   agentRoom(
     'trust',
     'keeps a node in a secured cluster: joining, renewing, tokens, revoking (docs/specs/15-trust.md)',
-    'membership certificates gossip data-plane calls records access',
+    'membership gossip data-plane calls records access',
   ),
   agentRoom(
     'contents',
     'brings a content to this node: from its source, from members, or rebuilt from an older build',
-    'serving membership sources store differences data-plane calls records node',
+    'membership sources store differences data-plane calls records node',
   ),
   agentRoom(
     'releases',
@@ -256,7 +257,7 @@ export const ROOMS: readonly Room[] = [
     'orders',
     '`sending/`, `receiving/` and `getting/`; `ledger/`: their record on this disk; `failover/`: replicas of orders, and their leadership; ' +
       '`rolling/`: steps and windows; `uploading/`: contents from clients without an agent; `destinations/`: histories of releases, and undo',
-    'threads membership sources data-plane calls records node inventory etcd access contents releases upgrades',
+    'membership sources data-plane calls records node inventory etcd access contents releases upgrades src/agent/transfer/store/disk/data-files.ts',
   ),
   agentRoom(
     'catalog',
@@ -266,22 +267,22 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'cache',
     'the HTTP cache for models and packages: passes indexes on, and brings large files as blobs; `outages/`: last answers; `seeds/`: asking through a seed (docs/specs/20-cache.md)',
-    'serving membership sources data-plane calls node contents',
+    'membership sources data-plane calls node contents',
   ),
   agentRoom(
     'config',
     'the table of options; flags, validation and the reference page come from it',
-    'membership certificates sources multicast gossip data-plane etcd contents cache releases',
+    'membership sources multicast gossip data-plane etcd contents cache releases',
   ),
   agentRoom(
     'archives',
     'reads the archives and layouts that engines and build tools write, and writes archives that engines load',
-    'tar src/agent/images/distribution/oci-manifest.ts',
+    'src/agent/images/distribution/oci-manifest.ts',
   ),
   agentRoom(
     'distribution',
     "the mirror for container engines: registries' answers, rights, preheating (`preheat/`), images without a registry (`sending/`) (docs/specs/12-images.md)",
-    'serving membership sources store data-plane calls node access contents orders config archives src/engines',
+    'membership sources store data-plane calls node access contents orders config archives src/engines',
   ),
   agentRoom(
     'chains',
@@ -290,11 +291,11 @@ export const ROOMS: readonly Room[] = [
   ),
   agentRoom('topics', 'subscriptions, and the rules for slow subscribers', 'gossip calls chains'),
   agentRoom('streams', 'sources, viewers and playlists of live streams', 'chains'),
-  agentRoom('loading', 'loads chains, topics and streams at their first use', 'monitoring chains topics streams'),
+  agentRoom('loading', 'loads chains, topics and streams at their first use', 'chains topics streams'),
   agentRoom(
     'doctor',
     "`polycast doctor`: gossip's findings, whether the ports answer from both sides, certificates, clocks and disks, the rates of links",
-    'network membership certificates gossip store multicast data-plane calls',
+    'membership gossip store multicast data-plane calls',
   ),
   agentRoom(
     'board',
@@ -304,34 +305,34 @@ export const ROOMS: readonly Room[] = [
   agentRoom(
     'why',
     '`polycast why`: gathers the measurements of members; `judging/`: pure functions that name the cause (docs/operating/troubleshooting.md#a-delivery-was-slow)',
-    'network data-plane calls doctor contents orders distribution board',
+    'data-plane calls doctor contents orders distribution board',
   ),
   agentRoom(
     'startup',
     "the steps of a start: the data directory's owner, own tags, files with secrets, the service manager, an upgraded program",
-    'monitoring membership store upgrades orders config',
+    'membership store upgrades orders config',
   ),
-  agentRoom('migrations', 'the numbered steps that bring the data directory of an earlier release up to date', 'certificates orders'),
+  agentRoom('migrations', 'the numbered steps that bring the data directory of an earlier release up to date', 'orders'),
   agentRoom(
     'backup',
     '`polycast backup` and `restore`, which work on a data directory without its agent (docs/operating/cluster.md#back-up)',
-    'certificates store data-plane records orders catalog trust chains startup migrations tar',
+    'store data-plane records orders catalog trust chains startup migrations',
   ),
   agentRoom(
     'http',
     'the HTTP API and its OpenAPI document; the read-only address for players and browsers',
-    'threads serving membership certificates sources store multicast gossip data-plane calls inventory doctor access contents releases orders ' +
+    'membership sources store multicast gossip data-plane calls inventory doctor access contents releases orders ' +
       'catalog config trust distribution chains topics streams loading board why',
   ),
   agentRoom(
     'setup',
     '`polycast up`: finds a cluster, secures the machine, starts its agent as a service or in the background, and has a seed try its ports. The running agent repeats that trial',
-    'network serving membership certificates gossip sources store multicast doctor access upgrades config trust http startup',
+    'membership gossip sources store multicast doctor access upgrades config trust http startup',
   ),
   agentRoom(
     'support',
     '`polycast support`: collects logs, configuration and reports, and frees them of secrets (docs/operating/troubleshooting.md#ask-for-help)',
-    'monitoring certificates store orders config http setup startup',
+    'store orders config http setup startup',
   ),
   {
     folder: 'src/agent',
@@ -341,18 +342,18 @@ export const ROOMS: readonly Room[] = [
   {
     folder: 'src/ssh/shared',
     about: 'the parts of `--ssh` that run on both machines: a remote shell, calls and channels, and the temporary agent with its folders',
-    mayImport: ['src/core', 'src/outputs', 'src/agent'],
+    mayImport: ['src/core', 'src/system', 'src/outputs', 'src/agent'],
   },
   {
     folder: 'src/ssh/host',
     about: "runs on a host that has the program: its process, which answers the operator's calls; `install/`: its side of `up --ssh`",
-    mayImport: ['src/core', 'src/outputs', 'src/agent', 'src/ssh/shared'],
+    mayImport: ['src/core', 'src/system', 'src/outputs', 'src/agent', 'src/ssh/shared'],
   },
   {
     folder: 'src/ssh/operator',
     about:
       "runs on the operator's machine (docs/specs/23-ssh.md). `sending/`: chooses each host's way; `direct/`: delivers through a host's shell; `program/`: brings Polycast to a host; `cluster/`: the temporary cluster of the relayed way; `install/`: `polycast up --ssh`",
-    mayImport: ['src/core', 'src/outputs', 'src/agent', 'src/ssh/shared'],
+    mayImport: ['src/core', 'src/system', 'src/outputs', 'src/agent', 'src/ssh/shared'],
     mayImportTypesOf: ['src/ssh/host'],
   },
   {
@@ -366,7 +367,7 @@ export const ROOMS: readonly Room[] = [
     folder: 'src/dashboard',
     about: 'the page, in Preact, built by Vite',
     mayImport: ['src/core/lib', 'src/dashboard/model'],
-    mayImportTypesOf: ['src/agent'],
+    mayImportTypesOf: ['src/system', 'src/agent'],
   },
   {
     folder: 'src/cli',
@@ -375,14 +376,13 @@ export const ROOMS: readonly Room[] = [
     mayImport: [
       'src/core/lib',
       'src/core/live',
+      'src/system',
       'src/outputs',
       'src/engines',
       'src/sim',
       'src/ssh',
-      'src/agent/base/waiting.ts',
-      'src/agent/base/time/local-time.ts',
-      'src/agent/base/certificates/join-line.ts',
-      'src/agent/base/certificates/token-flags.ts',
+      'src/agent/credentials/certificates/join-line.ts',
+      'src/agent/credentials/certificates/token-flags.ts',
       'src/dashboard/model',
     ],
     mayImportTypesOf: ['src/agent'],

@@ -22,7 +22,7 @@ const allowed: [string, string][] = [
   ['src/sim/network.ts', "import { Peer } from '../core/swarm/index.ts'"],
   ['src/agent/transfer/store/store.ts', "import { hash } from '@napi-rs/blake-hash'"],
   ['src/agent/transfer/store/store-output.ts', "import { writeOutput } from '../../../outputs/output.ts'"],
-  ['src/agent/deliveries/contents/content-locator.ts', "import { fail } from '../../base/errors.ts'"],
+  ['src/agent/deliveries/contents/content-locator.ts', "import { fail } from '../../../system/errors.ts'"],
   ['src/agent/deliveries/orders/sending/ticket-supplier.ts', "import type { Calls } from '../../../cluster/calls/member-calls.ts'"],
   ['src/cli/get.ts', "import { writeOutput } from '../outputs/output.ts'"],
   ['src/cli/send.ts', "import type { Delivery } from '../agent/http/types.ts'"],
@@ -30,11 +30,11 @@ const allowed: [string, string][] = [
 ]
 
 const refused: [string, string][] = [
-  ['src/agent/transfer/store/store.ts', "import { listen } from '../../base/serving/listen.ts'"],
+  ['src/system/files/directory.ts', "import { writeOutput } from '../../outputs/output.ts'"],
   ['src/agent/transfer/store/store.ts', "import type { DataPlane } from '../data-plane/data-plane.ts'"],
   ['src/agent/transfer/multicast/ring-cipher.ts', "import type { Gossip } from '../../cluster/gossip/gossip.ts'"],
-  ['src/agent/base/time/clock.ts', "import { startAgent } from '../../agent.ts'"],
-  ['src/agent/transfer/store/store.ts', "import { ManualClock } from '../../base/testing/manual-clock.ts'"],
+  ['src/system/time/clock.ts', "import { startAgent } from '../../agent/agent.ts'"],
+  ['src/agent/transfer/store/store.ts', "import { ManualClock } from '../../../system/testing/manual-clock.ts'"],
   ['src/core/lib/bytes.ts', "import { Reader } from '../wire/reader.ts'"],
   ['src/core/wire/reader.ts', "export * from '../content/manifest.ts'"],
   ['src/core/gossip/member.ts', "import type { Frame } from '../swarm/frames.ts'"],
@@ -45,7 +45,7 @@ const refused: [string, string][] = [
   ['src/outputs/output.ts', "import { fail } from '../agent/errors.ts'"],
   ['src/agent/api/http/api-server.ts', "import { main } from '../../../cli/main.ts'"],
   ['src/agent/api/http/api-server.ts', "import { createServer } from 'http'"],
-  ['src/agent/api/http/api-server.ts', "import { ERRORS } from '#src/agent/base/errors.js'"],
+  ['src/agent/api/http/api-server.ts', "import { ERRORS } from '#src/system/errors.js'"],
   ['src/agent/deliveries/contents/content-locator.ts', "import type { Ledger } from '../orders/ledger/ledger.ts'"],
   ['src/cli/send.ts', "import { startAgent } from '../agent/agent-process.ts'"],
   ['src/cli/send.ts', "import type { Peer } from '../core/swarm/index.ts'"],

@@ -146,9 +146,8 @@ export function complaintsAboutFallbacks(file: string, source: string): string[]
     .flatMap((line, index) => (ERROR_GUESSES.some((guess) => guess.test(line)) ? `${file}:${index + 1}: ${advice}` : []))
 }
 
-/** Whether an entry of `mayImport` permits a file. `base` does not stand for the rooms inside it, which a row has to name. */
+/** Whether an entry of `mayImport` permits a file. */
 function covers(entry: string, file: string): boolean {
-  if (entry === 'src/agent/base') return roomOf(file)?.folder === entry
   return file === entry || file.startsWith(`${entry}/`)
 }
 

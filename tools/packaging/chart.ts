@@ -1,7 +1,7 @@
 /** The Helm chart as an archive. That is a tar.gz of the chart's folder, so building it needs no helm. */
 import { readFile, writeFile } from 'node:fs/promises'
 import path from 'node:path'
-import { fileOf, packArchive } from '#src/agent/base/tar/tar-gzip.js'
+import { fileOf, packArchive } from '#src/system/tar/tar-gzip.js'
 import { filesBelow } from './file-tree.ts'
 
 /** Packs the chart into the folder `out`, and returns its path. `helm package` would give it the name that the npm package has. */

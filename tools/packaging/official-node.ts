@@ -3,7 +3,7 @@ import { hash } from 'node:crypto'
 import path from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { unpackArchive } from '#src/agent/base/tar/tar-gzip.js'
+import { unpackArchive } from '#src/system/tar/tar-gzip.js'
 import { putFile } from './file-tree.ts'
 
 /** The site gave no list of sums. Only after this failure may Node come from somewhere else. */

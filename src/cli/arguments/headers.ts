@@ -24,13 +24,13 @@ export async function readHeaders(flags: readonly string[] | undefined): Promise
 }
 
 async function readLines(path: string): Promise<string[]> {
-  const { textOf } = await import('../../agent/base/files/text-file.ts')
+  const { textOf } = await import('../../system/files/text-file.ts')
   try {
     return textOf(await readFile(path))
       .split('\n')
       .filter((line) => line.trim() !== '' && !line.startsWith('#'))
   } catch (error) {
-    const { errnoOf, explainError, fromErrno } = await import('../../agent/base/errno.ts')
+    const { errnoOf, explainError, fromErrno } = await import('../../system/errno.ts')
     if (errnoOf(error) === undefined) throw await failure('usage', { reason: `${path} cannot be read, because ${explainError(error)}.` })
     throw fromErrno(error, { doing: 'read-path', path })
   }

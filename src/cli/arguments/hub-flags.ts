@@ -40,7 +40,7 @@ async function tokenOf(environment: Environment): Promise<string> {
     .replace(/^~(?=\/|$)/, () => home)
     .replaceAll(/\$(\w+)|\$\{(\w+)\}/g, (text, bare?: string, braced?: string) => environment[bare ?? braced ?? ''] ?? text)
   const text = await readSavedText(path).catch(async (error: unknown) => {
-    const { errnoOf, explainError, fromErrno } = await import('../../agent/base/errno.ts')
+    const { errnoOf, explainError, fromErrno } = await import('../../system/errno.ts')
     if (errnoOf(error) === 'ENOENT' || errnoOf(error) === 'ENOTDIR') return ''
     if (errnoOf(error) === undefined) throw await failure('usage', { reason: `${path} cannot be read, because ${explainError(error)}.` })
     throw fromErrno(error, { doing: 'read-path', path })

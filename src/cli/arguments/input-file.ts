@@ -7,7 +7,7 @@ export async function readInputFile(path: string): Promise<Uint8Array> {
   try {
     return await (path === '-' ? buffer(process.stdin) : readFile(path))
   } catch (error) {
-    const { fromErrno } = await import('../../agent/base/errno.ts')
+    const { fromErrno } = await import('../../system/errno.ts')
     throw fromErrno(error, { doing: 'read-path', path })
   }
 }

@@ -4,7 +4,7 @@ import { fchmodSync, fstatSync } from 'node:fs'
 import { link, lstat, open, realpath, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Readable } from 'node:stream'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { Failure, failure } from '../client/failure.ts'
 
 /** `what` says what the file should be, such as `an export`. Errors: usage, path-not-found, path-not-readable. */
@@ -29,7 +29,7 @@ export async function writePrivate(path: string, pieces: AsyncIterable<Buffer>, 
   try {
     await writeFile(nativePath(aside), pieces, { flag: 'wx', mode: 0o600, flush: true })
     await (mayReplace ? rename(nativePath(aside), nativePath(target)) : nameAnew(aside, target))
-    const { syncDirectory } = await import('../../outputs/disk/directory.ts')
+    const { syncDirectory } = await import('../../system/files/directory.ts')
     // The file is whole. A directory that can be written but not read cannot be synced.
     await syncDirectory(dirname(target)).catch(() => undefined)
   } catch (error) {
@@ -68,9 +68,9 @@ async function nameAnew(aside: string, path: string): Promise<void> {
 /** Words an error of the operating system. Errors that have their words already stay as they are. */
 export async function worded(error: unknown, doing: 'read-path' | 'write-dest', path: string): Promise<Failure> {
   if (error instanceof Failure) return error
-  const { isPolycastError, serialiseError } = await import('../../agent/base/errors.ts')
+  const { isPolycastError, serialiseError } = await import('../../system/errors.ts')
   if (isPolycastError(error)) return new Failure(serialiseError(error))
-  const { fromErrno } = await import('../../agent/base/errno.ts')
+  const { fromErrno } = await import('../../system/errno.ts')
   // The table's advice is for paths that an agent reads and writes.
   const advice = 'This command opens the file itself, on this machine and as the user who runs it.'
   return new Failure({ ...serialiseError(fromErrno(error, { doing, path })), advice })

@@ -19,7 +19,7 @@ const NESTED_FILE = /^\.(?:git|polycast)ignore$/
  * brings those of its subdirectories. Errors: usage, rules-unusable, path-not-found, path-not-readable.
  */
 export async function rulesOf(flags: readonly RuleFlag[], tops: readonly string[] = []): Promise<string[]> {
-  const { anchored, checkedRules } = await import('../../agent/base/source-choice.ts')
+  const { anchored, checkedRules } = await import('../../outputs/source-choice.ts')
   const first = flags.findIndex(({ flag }) => flag !== 'include')
   const ordered = first < 0 ? flags : [...flags.slice(first), ...flags.slice(0, first)]
   const lists: string[][] = []
@@ -38,7 +38,7 @@ export async function rulesOf(flags: readonly RuleFlag[], tops: readonly string[
 
 /** The patterns of the flags, as they were written. Errors: as `rulesOf`. */
 export async function patternsOf(flags: readonly RuleFlag[]): Promise<string[]> {
-  const { rulesIn } = await import('../../agent/base/source-choice.ts')
+  const { rulesIn } = await import('../../outputs/source-choice.ts')
   let patterns: string[] = []
   for (const { flag, value } of flags) {
     if (value.trim() === '' || /[\r\n]/.test(value)) throw await failure('usage', { reason: `--${flag} needs a value of one line.` })
@@ -50,8 +50,8 @@ export async function patternsOf(flags: readonly RuleFlag[]): Promise<string[]> 
 /** Appends to `own` the rules of the files like `file` in its subdirectories. As in git, none is read in an excluded directory. */
 async function addNested(file: string, own: string[], lists: readonly string[][]): Promise<void> {
   const [{ checkedRules, nestedRules }, { entriesBelow }, { Selection }] = await Promise.all([
-    import('../../agent/base/source-choice.ts'),
-    import('../../agent/base/files/name-walk.ts'),
+    import('../../outputs/source-choice.ts'),
+    import('../../system/files/name-walk.ts'),
     import('../../outputs/selection.ts'),
   ])
   let selection = new Selection(lists.flat())

@@ -34,7 +34,7 @@ export function entriesOf(line: string, isSplitAtSpaces: boolean): string[] {
 
 /** Errors: usage. */
 export async function listText(bytes: Uint8Array, path: string): Promise<string> {
-  const { lenientTextOf, refuseNul } = await import('../../agent/base/files/text-file.ts')
+  const { lenientTextOf, refuseNul } = await import('../../system/files/text-file.ts')
   try {
     // Names are ASCII, so invalid UTF-8 is tolerated: the list's comments may be in any encoding that extends ASCII.
     return refuseNul(lenientTextOf(bytes))

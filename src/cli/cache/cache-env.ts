@@ -29,7 +29,7 @@ export async function cacheEnv(context: Context, options: Allowing): Promise<num
     if (aptHosts.length > 0) variables['APT_CONFIG'] = await writeAptConfig(address, aptHosts, process.env)
   } catch (error) {
     // Only apt needs this file, so the other tools still get their variables when it cannot be written.
-    const { explainError } = await import('../../agent/base/errno.ts')
+    const { explainError } = await import('../../system/errno.ts')
     context.note(`polycast: apt will not use the cache: its file cannot be written (${explainError(error)}). XDG_CACHE_HOME moves it.\n`)
   }
 

@@ -1,6 +1,6 @@
 /** Waits for an agent that is away: it has stopped, restarts or is frozen, or a proxy answers in its place. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import { ConnectionLost } from './api-client.ts'
 import type { Context } from './context.ts'
 import { failure, hasCode } from './failure.ts'

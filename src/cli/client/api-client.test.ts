@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import { ApiClient, ConnectionLost, HEALTH_MS } from './api-client.ts'
 import { failure, type Failure } from './failure.ts'
 

@@ -1,6 +1,6 @@
 /** The context of every command: the API, its output streams, and its interruption. */
-import type { ErrorBody } from '../../agent/base/errors.ts'
-import { onAbort } from '../../agent/base/waiting.ts'
+import type { ErrorBody } from '../../system/errors.ts'
+import { onAbort } from '../../system/waiting.ts'
 import { ApiClient, DEFAULT_API } from './api-client.ts'
 import { configuredApi } from './configured-api.ts'
 import { failure, INTERRUPTED } from './failure.ts'

@@ -1,6 +1,6 @@
 /** How the command line fails: with the same errors as the API, in words on standard error or as JSON, and an exit code. */
-import type { ErrorParams, ErrorBody } from '../../agent/base/errors.ts'
-import type { ErrorCode } from '../../agent/base/error-table.ts'
+import type { ErrorParams, ErrorBody } from '../../system/errors.ts'
+import type { ErrorCode } from '../../system/error-table.ts'
 import { printable } from '../terminal/formatting.ts'
 
 /** A failure that is reported as it stands. */
@@ -19,7 +19,7 @@ export class Failure extends Error {
 
 /** Creates a failure of the command line itself. It comes from the agent's table of errors, which is loaded on first use. */
 export async function failure<Code extends ErrorCode>(code: Code, params: ErrorParams<Code>): Promise<Failure> {
-  const { fail, serialiseError } = await import('../../agent/base/errors.ts')
+  const { fail, serialiseError } = await import('../../system/errors.ts')
   return new Failure(serialiseError(fail(code, params)))
 }
 
@@ -38,7 +38,7 @@ export function ignoring(...codes: readonly ErrorCode[]): (error: unknown) => un
 /** Converts any thrown value to a failure. */
 export async function asFailure(error: unknown): Promise<Failure> {
   if (error instanceof Failure) return error
-  const { serialiseError } = await import('../../agent/base/errors.ts')
+  const { serialiseError } = await import('../../system/errors.ts')
   return new Failure(serialiseError(error))
 }
 

@@ -5,7 +5,7 @@ import type { DeliveryList } from '../../agent/api/http/schemas/schemas.ts'
 import type { Context } from './context.ts'
 import { failure, hasCode } from './failure.ts'
 import { shortId } from '../terminal/formatting.ts'
-import type { ErrorCode } from '../../agent/base/error-table.ts'
+import type { ErrorCode } from '../../system/error-table.ts'
 
 /** The deliveries that were ordered at the node, or in its cluster. */
 export function listOf({ api }: Context, scope: 'node' | 'cluster'): Promise<DeliveryList> {

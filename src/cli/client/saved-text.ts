@@ -8,6 +8,6 @@ export async function readSavedText(path: string): Promise<string> {
 
 /** Decodes the bytes of a hand-written file. The decoder is loaded on first use, since most commands do not need it. */
 export async function savedTextOf(bytes: Uint8Array): Promise<string> {
-  const { lenientTextOf, refuseNul } = await import('../../agent/base/files/text-file.ts')
+  const { lenientTextOf, refuseNul } = await import('../../system/files/text-file.ts')
   return refuseNul(lenientTextOf(bytes))
 }

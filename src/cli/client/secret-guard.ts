@@ -42,7 +42,7 @@ export function guardOfRequest(url: string, { route, query, body, bytes }: Shown
 function guardOf(url: string, secret: string, tokenFile?: string): Guard {
   return async (socket) => {
     if (cleared.has(socket)) return
-    const { strangerAt } = await import('../../agent/base/serving/api-listener.ts')
+    const { strangerAt } = await import('../../system/serving/api-listener.ts')
     const uid = strangerAt(socket, [await systemDirectory(), process.env['POLYCAST_DATA'], tokenFile])
     if (uid !== undefined) throw await failure('api-of-another-user', { url, uid, secret })
     if (tokenFile === undefined) cleared.add(socket)

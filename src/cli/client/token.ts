@@ -2,7 +2,7 @@
 import { isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { basename } from 'node:path'
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import { failure } from './failure.ts'
 import { readSavedText } from './saved-text.ts'
 
@@ -12,7 +12,7 @@ export async function readTokenFile(path: string): Promise<string> {
   try {
     text = (await readSavedText(path)).trim()
   } catch (error) {
-    const { explainError } = await import('../../agent/base/errno.ts')
+    const { explainError } = await import('../../system/errno.ts')
     throw await failure('usage', { reason: `--token-file ${path} cannot be read: ${explainError(error)}.` })
   }
   if (text === '') throw await failure('usage', { reason: `--token-file ${path} is empty.` })

@@ -12,7 +12,7 @@ import test from 'node:test'
 import type { TestContext } from 'node:test'
 import { run } from '../testing/test-cli.ts'
 
-const { gate } = await import('../../agent/base/testing/test-time.ts')
+const { gate } = await import('../../system/testing/test-time.ts')
 
 async function serve(t: TestContext, listener: RequestListener): Promise<number> {
   const server = createServer(listener).listen(0, '127.0.0.1')

@@ -1,6 +1,6 @@
 /** `polycast explain CODE`: prints the entry of a log code or an error code from the agent's tables. It needs no agent. */
-import type { ErrorRow } from '../../agent/base/error-table.ts'
-import type { LogCodeRow } from '../../agent/base/log-code-table.ts'
+import type { ErrorRow } from '../../system/error-table.ts'
+import type { LogCodeRow } from '../../agent/monitoring/log-code-table.ts'
 import { failure } from '../client/failure.ts'
 
 /** The entry of one code, as `--json` prints it. */
@@ -37,8 +37,8 @@ export async function explainCode(given: string, { json = false }: { readonly js
 
 async function explanations(): Promise<Explanation[]> {
   const [{ LOG_CODES }, { ERRORS }] = await Promise.all([
-    import('../../agent/base/log-code-table.ts'),
-    import('../../agent/base/error-table.ts'),
+    import('../../agent/monitoring/log-code-table.ts'),
+    import('../../system/error-table.ts'),
   ])
   return [
     ...Object.entries<LogCodeRow>(LOG_CODES).map(([code, { page = `docs/reference/log-codes.md#${code}`, ...row }]): Explanation => {

@@ -3,7 +3,7 @@ import { lstat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { pipeline } from 'node:stream/promises'
 import type { SupportPart } from '../../agent/operations/support/collect-support.ts'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { Context } from '../client/context.ts'
 import type { CommonOptions } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
@@ -37,7 +37,7 @@ export async function support(given: string | undefined, options: SupportOptions
   if (path === undefined) makeOutputPrivate()
   else await mustBeNew(path)
   const parts = await collect(options, timeoutMs)
-  const { fileOf, packArchive } = await import('../../agent/base/tar/tar-gzip.ts')
+  const { fileOf, packArchive } = await import('../../system/tar/tar-gzip.ts')
   const listing = listingOf(parts)
   const files = [{ name: 'README.txt', text: listing }, ...parts].flatMap((one) =>
     'text' in one ? fileOf(`${folder}/${one.name}`, one.text) : [],

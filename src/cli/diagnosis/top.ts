@@ -1,5 +1,5 @@
 /** `polycast top`: the dashboard in a terminal, from the same board and the same view model as the page. */
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { Board, BoardFocus } from '../../agent/operations/board/board-data.ts'
 import { BoardFeed, Refusal, type AskBoard, type FeedState } from '../../dashboard/model/board-feed.ts'
 import { viewOf } from '../../dashboard/model/board-view.ts'

@@ -8,12 +8,12 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { ContentInfo } from '../../agent/transfer/store/content-info.ts'
-import { Roots, type Directory } from '../../outputs/disk/directory.ts'
+import { Roots, type Directory } from '../../system/files/directory.ts'
 import { writeSparse } from '../../outputs/file-bytes.ts'
 import type { FileCopy } from '../../outputs/job.ts'
-import { lookAt } from '../../outputs/disk/look.ts'
+import { lookAt } from '../../system/files/look.ts'
 import { Mounts } from '../../outputs/mounts/mounts.ts'
-import { isText } from '../../outputs/native-path.ts'
+import { isText } from '../../system/files/native-path.ts'
 import { findDestination } from '../../outputs/open-job.ts'
 import { partPath } from '../../outputs/stage-name.ts'
 import { TREE_MEDIA_TYPE } from '../../outputs/tree-bytes.ts'
@@ -115,7 +115,7 @@ export class EarlyFile implements CopyTarget {
     this.#aside = { directory, path: parent.textAt(aside), file: path }
     // A second Ctrl-C or a closed standard output ends the process at once, so the directory is also removed on exit.
     process.on('exit', this.#removeAside)
-    const { followCopy } = await import('../../agent/base/files/file-copy.ts')
+    const { followCopy } = await import('../../outputs/file-copy.ts')
     const handle = await fs.promises.open(path, 'wx', 0o600)
     this.#opened = { path, handle, copy: followCopy(handle, contentBytes) }
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
-const { fail } = await import('../../agent/base/errors.ts')
+const { fail } = await import('../../system/errors.ts')
 const { URL_A } = await import('../../agent/deliveries/orders/testing/test-bed.ts')
 const { run } = await import('../testing/test-cli.ts')
 

@@ -7,12 +7,12 @@ import * as fs from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { GetResult } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
-import { Directory } from '../../outputs/disk/directory.ts'
+import { Directory } from '../../system/files/directory.ts'
 import { ownUmask } from '../../outputs/disk/own-umask.ts'
 import { isGuarded, trustedRealPath } from '../../outputs/disk/planted.ts'
-import { errnoName, notWritable } from '../../outputs/failures.ts'
+import { errnoName, notWritable } from '../../system/failures.ts'
 import type { OutputHost } from '../../outputs/job.ts'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { writeOutput, type OutputMethod } from '../../outputs/output.ts'
 import type { Placing } from '../../outputs/placing.ts'
 import { plainName } from '../../outputs/plain-name.ts'
@@ -108,7 +108,7 @@ export class PathOutput {
       }
       const attributes = { mode: source.treeBytes > 0 ? 0o777 : 0o666, modifiedAtMs: Date.now() }
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
-      const { followCopy } = await import('../../agent/base/files/file-copy.ts')
+      const { followCopy } = await import('../../outputs/file-copy.ts')
       const request = { overwrite, roots: ['/'], umask: ownUmask(), attributes, isGet: true, placing: this.#placing } as const
       await writeOutput(source, path, request, { ...HOST, followCopy })
       // The bytes were copied from the agent, also those of a file that was written early.
@@ -199,8 +199,8 @@ async function worded<T>(path: string, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     if (error instanceof Failure) throw error
     const [{ serialiseError }, { wordedFailure }] = await Promise.all([
-      import('../../agent/base/errors.ts'),
-      import('../../agent/base/output-failure.ts'),
+      import('../../system/errors.ts'),
+      import('../../system/output-failure.ts'),
     ])
     throw new Failure(serialiseError(wordedFailure(error, path)))
   }

@@ -10,9 +10,9 @@ export async function wordedForEngines<T>(work: () => Promise<T>): Promise<T> {
     if (error instanceof Failure) throw error
     const [{ EngineFailure }, { fail, serialiseError }, { explainErrno }, { wordedFailure }] = await Promise.all([
       import('../../engines/setup-failure.ts'),
-      import('../../agent/base/errors.ts'),
-      import('../../agent/base/errno.ts'),
-      import('../../agent/base/output-failure.ts'),
+      import('../../system/errors.ts'),
+      import('../../system/errno.ts'),
+      import('../../system/output-failure.ts'),
     ])
     if (!(error instanceof EngineFailure)) {
       const path = error instanceof Error && 'path' in error ? String(error.path) : 'a file of an engine'

@@ -105,7 +105,7 @@ async function kindOf(source: string): Promise<'path' | 'pipe' | 'engine'> {
 async function spool(context: Context, source: string, kind: 'pipe' | 'engine', from: Engine | undefined): Promise<string> {
   if (source === '-' && process.stdin.isTTY)
     throw await failure('usage', { reason: 'Standard input is a terminal. Pipe an archive into it, as with: docker save IMAGE |' })
-  const { rethrow } = await import('../../agent/base/errno.ts')
+  const { rethrow } = await import('../../system/errno.ts')
   const folder = await scratchFolder('polycast-image-')
   const file = join(folder, 'image.tar')
   const signal = context.interrupted

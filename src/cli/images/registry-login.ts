@@ -118,7 +118,7 @@ async function readAuthFile(path: string, isNamed: boolean): Promise<Fields | st
     const { code } = error as NodeJS.ErrnoException
     // Only root may look into /run/containers.
     if (!isNamed && (code === 'ENOENT' || code === 'ENOTDIR' || path.startsWith('/run/containers/'))) return {}
-    const { explainError } = await import('../../agent/base/errno.ts')
+    const { explainError } = await import('../../system/errno.ts')
     return `The login file ${path} cannot be read: ${explainError(error)}.`
   }
   const found = parseJson(text.trim() || '{}')

@@ -30,7 +30,7 @@ interface Opened {
 
 const OPENED = 'polycast.bundle'
 const FILE = 'program.code'
-/** A file system that hangs keeps at most 18 of them, and usually one (src/outputs/mounts/pool-calls.ts). */
+/** A file system that hangs keeps at most 18 of them, and usually one (src/system/mounts/pool-calls.ts). */
 const POOL_THREADS = 64
 
 const threads = process.getBuiltinModule('node:worker_threads')

@@ -10,7 +10,7 @@ const EMPTY_LINE = Buffer.of(LINE_FEED)
 
 /** Yields pieces that end at a line's end or the input's. Text with a UTF-16 byte-order mark becomes UTF-8. Errors: message-too-long. */
 export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
-  const { asUtf8 } = await import('../../agent/base/files/text-file.ts')
+  const { asUtf8 } = await import('../../system/files/text-file.ts')
   const ahead = input.pipe(new PassThrough({ highWaterMark: AHEAD_BYTES }))
   input.on('error', (error) => ahead.destroy(error))
   let begun: Uint8Array[] = []

@@ -1,6 +1,6 @@
 /** Notices that the reader of standard output has gone, as `tail -f` does. Node reports that only at the next write. */
 import { fstatSync } from 'node:fs'
-import { nativeCalls } from '../../outputs/disk/native-calls.ts'
+import { nativeCalls } from '../../system/native/native-calls.ts'
 
 const LOOK_MS = 500
 

@@ -9,7 +9,7 @@ import { count, printable } from '../terminal/formatting.ts'
 import { readInput, standardInput } from '../arguments/payload-input.ts'
 import { topicPath } from '../topics/topic-path.ts'
 import { wholeLines } from './line-batches.ts'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { Request } from '../client/api-client.ts'
 import { Absence } from '../client/agent-absence.ts'
 

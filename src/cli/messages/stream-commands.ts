@@ -1,6 +1,6 @@
 /** `polycast stream send|play|ls`. */
 import { fstatSync } from 'node:fs'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import { streamProblem } from '../../core/live/topic-names.ts'
 import { chainTable } from './chain-table.ts'
 import type { Context } from '../client/context.ts'

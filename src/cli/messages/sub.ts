@@ -1,6 +1,6 @@
 /** `polycast sub`. */
 import type { Missed } from '../../agent/live/topics/topic-api.ts'
-import { onAbort, unlessAborted } from '../../agent/base/waiting.ts'
+import { onAbort, unlessAborted } from '../../system/waiting.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds, timeOrAgo } from '../arguments/duration.ts'
 import { INTERRUPTED } from '../client/failure.ts'

@@ -1,5 +1,5 @@
 /** `polycast init` and `polycast join … --token`: make this machine a member of a secured cluster, before its agent runs. */
-import { joinLine } from '../../agent/base/certificates/join-line.ts'
+import { joinLine } from '../../agent/credentials/certificates/join-line.ts'
 import type { ResolvedConfig } from '../../agent/operations/config/resolve.ts'
 import { failure } from '../client/failure.ts'
 import { formatTime } from '../terminal/formatting.ts'
@@ -21,7 +21,7 @@ export async function init(options: SecureOptions & { readonly address?: string 
   const [{ beginCluster, FIRST_INVITATION, invite, placesText }, { Issuer }, { ownPlaces }, { makeApiToken }, { endRetirement }] =
     await Promise.all([
       import('../../agent/security/trust/secure-node.ts'),
-      import('../../agent/base/certificates/issuer.ts'),
+      import('../../agent/credentials/certificates/issuer.ts'),
       import('../../agent/operations/setup/own-place.ts'),
       import('../../agent/security/access/api-token.ts'),
       import('../../agent/operations/startup/retirement.ts'),
@@ -47,7 +47,7 @@ export async function init(options: SecureOptions & { readonly address?: string 
 export async function joinByToken(addresses: readonly string[], options: SecureOptions & { readonly token: string }): Promise<number> {
   const [{ joinOrRepair }, { parseAddress }] = await Promise.all([
     import('../../agent/operations/setup/join-machine.ts'),
-    import('../../agent/base/addresses.ts'),
+    import('../../system/network/addresses.ts'),
   ])
   const given = addresses.flatMap((word) => word.split(','))
   const places = given.flatMap((address) => parseAddress(address, DEFAULT_SWARM_PORT) ?? [])

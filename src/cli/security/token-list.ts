@@ -1,6 +1,6 @@
 /** `polycast token ls`. */
-import { limitFlags } from '../../agent/base/certificates/token-flags.ts'
-import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
+import { limitFlags } from '../../agent/credentials/certificates/token-flags.ts'
+import type { ListedToken } from '../../agent/credentials/certificates/token-log.ts'
 import type { Context } from '../client/context.ts'
 import { formatTable, formatTime } from '../terminal/formatting.ts'
 

@@ -1,7 +1,7 @@
 /** `polycast token`, `revoke` and `ca`: admit machines to a secured cluster, shut them out, and replace the authority. */
-import type { ListedToken } from '../../agent/base/certificates/token-log.ts'
-import { joinLine, seedsIn } from '../../agent/base/certificates/join-line.ts'
-import { commandFor } from '../../agent/base/certificates/token-flags.ts'
+import type { ListedToken } from '../../agent/credentials/certificates/token-log.ts'
+import { joinLine, seedsIn } from '../../agent/credentials/certificates/join-line.ts'
+import { commandFor } from '../../agent/credentials/certificates/token-flags.ts'
 import type { Context } from '../client/context.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { tagsOf } from '../arguments/tag-pairs.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Mount } from '../../outputs/mounts/mount-table.ts'
+import type { Mount } from '../../system/mounts/mount-table.ts'
 import { hasCode } from '../client/failure.ts'
 import { waitForSources } from './hung-sources.ts'
 

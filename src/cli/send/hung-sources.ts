@@ -1,6 +1,6 @@
 /** Waits for sources on a file server that hangs, before `send` looks at them. No timeout could end a plain look at such a path. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { findHung, hungSourceParams } from '../../outputs/mounts/hung-disks.ts'
+import { findHung, hungSourceParams } from '../../system/mounts/hung-disks.ts'
 import { milliseconds } from '../arguments/duration.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { failure } from '../client/failure.ts'

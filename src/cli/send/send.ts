@@ -2,7 +2,7 @@
 import { isAbsolute, sep } from 'node:path'
 import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../core/lib/priority.ts'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import type { PullOrder } from '../../agent/images/distribution/preheat/preheat-info.ts'

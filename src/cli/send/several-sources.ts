@@ -6,7 +6,7 @@ import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { allows } from '../../core/lib/hazards/hazard-table.ts'
 import { pathFromBytes } from '../../core/lib/path-bytes.ts'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { EVERY_ENTRY, patternOf, Selection } from '../../outputs/selection.ts'
 import { absolutePath, isThere } from '../arguments/exact-paths.ts'
 import { rulesOf } from '../arguments/rule-flags.ts'
@@ -86,8 +86,8 @@ async function unmatchedSiteFiles(sources: readonly string[], paths: readonly st
  * sources. Each path of `unmatched` is refused unless a rule excludes it.
  */
 async function rulesNaming(paths: readonly string[], unmatched: readonly string[], flags: Flags): Promise<string[]> {
-  const { isAnchored, MAX_RULES_CHARACTERS, ruleBelow, rulesFor } = await import('../../agent/base/source-choice.ts')
-  const { rethrow } = await import('../../agent/base/errno.ts')
+  const { isAnchored, MAX_RULES_CHARACTERS, ruleBelow, rulesFor } = await import('../../outputs/source-choice.ts')
+  const { rethrow } = await import('../../system/errno.ts')
   const given = await rulesOf(flags.rules ?? [], [...new Set([...paths, ...paths.map((path) => dirname(path))])])
   const parents = new Map<string, string[]>()
   for (const parent of new Set(paths.map((path) => dirname(path)))) parents.set(parent, await rulesFor(parent))

@@ -1,5 +1,5 @@
 /** Turns the flags about ssh into the settings of `openHosts`. */
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { HostSettings } from '../../ssh/operator/open-hosts.ts'
 import { givenProgram } from '../../ssh/operator/program/given-programs.ts'
 import { bytesPerSecond, milliseconds } from '../arguments/duration.ts'
@@ -20,7 +20,7 @@ export async function hostSettings(
   context: Context,
   flags: SshFlags & { timeout?: string; rate?: string; verbose?: boolean },
 ): Promise<HostSettings> {
-  const { fail } = await import('../../agent/base/errors.ts')
+  const { fail } = await import('../../system/errors.ts')
   const { sshCommand = 'ssh' } = flags
   const hints: string[] = []
   const targets = await listedTargets(flags, (sentence) => hints.push(sentence))
@@ -29,7 +29,7 @@ export async function hostSettings(
   const timeoutMs = (await milliseconds('--timeout', flags.timeout)) || Infinity
   const over = new AbortController()
   onAbort(context.interrupted, () => over.abort(fail('cancelled', { reason: 'Ctrl-C' })))
-  const { systemClock } = await import('../../agent/base/time/clock.ts')
+  const { systemClock } = await import('../../system/time/clock.ts')
   const timeOut = (): void => over.abort(fail('ssh-timeout', { time: formatDuration(timeoutMs) }))
   if (timeoutMs < Infinity) onAbort(context.closed, systemClock.schedule(timeoutMs, timeOut))
   let [stages, isStarting, programBytes] = ['', false, 0]

@@ -1,10 +1,10 @@
 /** The relayed way of a command with `--ssh`: the command gives its order to the seed of a temporary cluster, as it would to any agent. */
 import { stat } from 'node:fs/promises'
 import { basename, isAbsolute } from 'node:path'
-import { unlessAborted } from '../../agent/base/waiting.ts'
+import { unlessAborted } from '../../system/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { TemporaryCluster, type ClusterSettings } from '../../ssh/operator/cluster/temporary-cluster.ts'
 import { LateReceipts, type RelayedDelivery } from '../../ssh/operator/sending/late-receipts.ts'
 import { overSsh, type LastEvent, type SshCommand } from '../../ssh/operator/sending/ssh-events.ts'
@@ -95,7 +95,7 @@ export async function followToEnd(
 export async function placesOf(order: SendOrder): Promise<Pick<Job, 'file' | 'tree' | 'releaseDest'>> {
   const { source, name = basename(source) } = order
   const [{ rethrow }, { destOf }, { orderedDest }, { stepsOf }] = await Promise.all([
-    import('../../agent/base/errno.ts'),
+    import('../../system/errno.ts'),
     import('../../agent/deliveries/orders/destinations/archived-release.ts'),
     import('../../agent/deliveries/orders/destinations/release-dest.ts'),
     import('../../agent/deliveries/orders/rolling/steps.ts'),

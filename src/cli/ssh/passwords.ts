@@ -48,7 +48,7 @@ export async function passwordSettings(
 
 /** The first line of a file. */
 async function passwordIn(path: string): Promise<Password> {
-  const [bytes, { textOf }] = await Promise.all([readInputFile(path), import('../../agent/base/files/text-file.ts')])
+  const [bytes, { textOf }] = await Promise.all([readInputFile(path), import('../../system/files/text-file.ts')])
   let problem = 'its first line is empty'
   try {
     const whole = textOf(bytes)

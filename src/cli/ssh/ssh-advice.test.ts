@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ErrorRow } from '../../agent/base/error-table.ts'
+import type { ErrorRow } from '../../system/error-table.ts'
 import { failure } from '../client/failure.ts'
 import { adviceOverSsh } from './ssh-advice.ts'
 
 test('no advice of the table says to add a flag that was given', async () => {
-  const { ERRORS } = await import('../../agent/base/error-table.ts')
+  const { ERRORS } = await import('../../system/error-table.ts')
   const flags = { sudo: true, passwordFile: 'secret', release: true, force: true, mkdir: true, sshCache: '/cache', upload: true }
   for (const [code, row] of Object.entries<ErrorRow>(ERRORS))
     for (const { advice = '' } of [row, ...Object.values(row.variants ?? {})])

@@ -1,5 +1,5 @@
 /** The advice for every error of a command with `--ssh`. It fits hosts without an agent, and proposes no flag that was given. */
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import { shellWord } from '../../core/lib/escaped-text.ts'
 import type { SshFlags } from './ssh-flags.ts'
 

@@ -1,5 +1,5 @@
 /** The advice at the end of a delivery over ssh. */
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import type { DeliveryInfo } from '../../agent/deliveries/orders/delivery-info.ts'
 import { appendTo } from '../../core/lib/multimaps.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'

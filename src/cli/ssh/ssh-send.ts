@@ -1,9 +1,9 @@
 /** `send` and `image send` with `--ssh`. */
 import { stat } from 'node:fs/promises'
 import { basename, isAbsolute } from 'node:path'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { SendOrder } from '../../agent/deliveries/orders/order-requests.ts'
-import { nativePath } from '../../outputs/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import type { SitePlace } from '../../ssh/host/peer-port.ts'
 import { waitingAt } from '../../ssh/operator/cluster/release-turn.ts'
 import { Logins } from '../../ssh/operator/logins.ts'

@@ -1,5 +1,5 @@
 /** Numbers and tables as people read them. */
-import { offsetAt } from '../../agent/base/time/local-time.ts'
+import { offsetAt } from '../../system/time/local-time.ts'
 import { formatBytes, formatDuration, formatLinkRate } from '../../core/lib/quantities.ts'
 import { widthOf } from './text-width.ts'
 

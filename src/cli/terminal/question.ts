@@ -2,7 +2,7 @@
 import { openSync } from 'node:fs'
 import { createInterface } from 'node:readline/promises'
 import { ReadStream } from 'node:tty'
-import { unlessAborted } from '../../agent/base/waiting.ts'
+import { unlessAborted } from '../../system/waiting.ts'
 
 /** Reads a line; undefined after Ctrl-D. The terminal itself edits the line, so Ctrl-C stays a signal. Rejects when `signal` aborts. */
 export async function askLine(question: string, signal: AbortSignal): Promise<string | undefined> {

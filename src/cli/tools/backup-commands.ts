@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises'
 import type { BackupHead, ContentChoice } from '../../agent/operations/backup/backup-layout.ts'
 import type { BackupSummary } from '../../agent/operations/backup/make-backup.ts'
 import type { Restored } from '../../agent/operations/backup/restore-backup.ts'
-import { onAbort, unlessAborted } from '../../agent/base/waiting.ts'
+import { onAbort, unlessAborted } from '../../system/waiting.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { asFailure, Failure, failure } from '../client/failure.ts'
 import { makeOutputPrivate, openInput, worded, writePrivate } from '../arguments/private-file.ts'
@@ -59,7 +59,7 @@ export async function backup(file: string, options: BackupOptions): Promise<numb
 
 /** Runs `restore`. */
 export async function restore(file: string, options: RestoreOptions): Promise<number> {
-  const { parseAddress } = await import('../../agent/base/addresses.ts')
+  const { parseAddress } = await import('../../system/network/addresses.ts')
   const ask = (options.ask ?? []).flatMap((address) => parseAddress(address, DEFAULT_SWARM_PORT) ?? [])
   if (ask.length < (options.ask?.length ?? 0)) throw await failure('usage', { reason: '--ask takes HOST or HOST:PORT.' })
   const input = file === '-' ? process.stdin : await openInput(await absolutePath(file, 'restore'), 'a backup')
@@ -109,14 +109,14 @@ async function* piecesOf(input: Readable, file: string): AsyncGenerator<Buffer> 
   try {
     yield* input as AsyncIterable<Buffer>
   } catch (error) {
-    const { deserialiseError } = await import('../../agent/base/errors.ts')
+    const { deserialiseError } = await import('../../system/errors.ts')
     throw deserialiseError((await worded(error, 'read-path', file)).body)
   }
 }
 
 /** Makes Ctrl-C and SIGTERM a failure of the stream, so that its reader removes what it has written. A second signal ends the process. */
 async function* interruptible(pieces: AsyncGenerator<Buffer>): AsyncGenerator<Buffer> {
-  const { fail } = await import('../../agent/base/errors.ts')
+  const { fail } = await import('../../system/errors.ts')
   const abort = new AbortController()
   const interrupt = (): void => abort.abort(fail('cancelled', { reason: 'Ctrl-C' }))
   const stopListening = (): void => void process.off('SIGINT', interrupt).off('SIGTERM', interrupt)

@@ -116,7 +116,7 @@ function* memberProblems(
 }
 
 async function logWarnings({ own }: Answers): Promise<Problem[]> {
-  const { LOG_CODES } = await import('../../agent/base/log-code-table.ts')
+  const { LOG_CODES } = await import('../../agent/monitoring/log-code-table.ts')
   const rows: Readonly<Record<string, { readonly meaning: string } | undefined>> = LOG_CODES
   const recent = (own.logCodes ?? []).filter(({ code, ageMs }) => ageMs < RECENT_MS && !SAID_OTHERWISE.has(code))
   recent.sort((a, b) => a.ageMs - b.ageMs)

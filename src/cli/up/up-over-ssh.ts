@@ -31,10 +31,10 @@ export async function upOverSsh(given: UpWish & SshFlags & { readonly json?: boo
 }
 
 async function localCluster({ api, interrupted }: Context): Promise<FleetWish['local']> {
-  const { deserialiseError } = await import('../../agent/base/errors.ts')
-  const { authorityHash, readJoinToken } = await import('../../agent/base/certificates/join-token.ts')
-  const { certifiedName } = await import('../../agent/base/certificates/certified-name.ts')
-  const { readMaterial } = await import('../../agent/base/certificates/read-material.ts')
+  const { deserialiseError } = await import('../../system/errors.ts')
+  const { authorityHash, readJoinToken } = await import('../../agent/credentials/certificates/join-token.ts')
+  const { certifiedName } = await import('../../agent/credentials/certificates/certified-name.ts')
+  const { readMaterial } = await import('../../agent/credentials/certificates/read-material.ts')
   const soon = (): { signal: AbortSignal } => ({ signal: AbortSignal.any([interrupted, AbortSignal.timeout(ANSWER_MS)]) })
   try {
     await api.json('GET /v1/tokens', soon())

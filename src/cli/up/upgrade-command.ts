@@ -55,7 +55,7 @@ export async function upgrade(context: Context, files: readonly string[], option
 /** Reads the processor and the version from the file itself, because it may not run on this machine. Errors: usage. */
 async function examine(file: string): Promise<Executable> {
   const bytes = await readFile(file).catch(async (error: unknown) => {
-    const { explainError } = await import('../../agent/base/errno.ts')
+    const { explainError } = await import('../../system/errno.ts')
     throw await failure('usage', { reason: `${file} cannot be read: ${explainError(error)}.` })
   })
   const isElf = bytes.length > MACHINE_OFFSET + 2 && bytes.toString('latin1', 0, 4) === '\x7fELF'

@@ -1,6 +1,6 @@
 /** The page's only request, and the token for it. The token lives in this tab's session storage: it is in no URL and in no cookie. */
 import type { BoardUpdate } from '../../agent/operations/board/board-data.ts'
-import type { ErrorBody } from '../../agent/base/errors.ts'
+import type { ErrorBody } from '../../system/errors.ts'
 import { Refusal } from '../model/board-feed.ts'
 
 const TOKEN_KEY = 'polycast-token'

@@ -7,20 +7,20 @@
  */
 import * as fs from 'node:fs'
 import { crc32 } from 'node:zlib'
-import type { Base } from './directory.ts'
-import { syncDisk } from './disk-sync.ts'
-import { withoutZeros } from './holes.ts'
+import type { Base } from '../../system/files/directory.ts'
+import { syncDisk } from '../../system/files/disk-sync.ts'
+import { withoutZeros } from '../../system/files/holes.ts'
 import { HomeCursor } from './home-cursor.ts'
 import { inheritanceOf } from './inheritance.ts'
-import type { Stamp } from './look.ts'
+import type { Stamp } from '../../system/files/look.ts'
 import { Looks } from './looks.ts'
-import { nativePath, type NativePath } from '../native-path.ts'
+import { nativePath, type NativePath } from '../../system/files/native-path.ts'
 import { createEntry, finishEntry, openDirectory, type NewEntry } from './new-entry.ts'
 import type { Paths } from './path-column.ts'
 import { STICKY } from './permissions.ts'
 import type { Rights } from './rights.ts'
-import { cloneInto } from './shared-blocks.ts'
-import { fsCall, runInPool, runNow, statusIfThere, statusOf, type Series } from '../mounts/call-series.ts'
+import { cloneInto } from '../../system/files/shared-blocks.ts'
+import { fsCall, runInPool, runNow, statusIfThere, statusOf, type Series } from '../../system/mounts/call-series.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK, W_OK, X_OK } = fs.constants
 

@@ -3,9 +3,9 @@
  * a link, so a link that somebody swaps in leads nowhere. Neighbours are cheap, because the directory above the present one stays open.
  */
 import * as fs from 'node:fs'
-import { nativePath, type NativePath } from '../native-path.ts'
-import { O_PATH } from './directory.ts'
-import { fsCall, type Series } from '../mounts/call-series.ts'
+import { nativePath, type NativePath } from '../../system/files/native-path.ts'
+import { O_PATH } from '../../system/files/directory.ts'
+import { fsCall, type Series } from '../../system/mounts/call-series.ts'
 
 const { O_DIRECTORY, O_NOFOLLOW } = fs.constants
 

@@ -3,9 +3,9 @@
  * and is as if it had been made there. It is meant for the local file systems of disk-sync.ts, and needs koffi, an optional dependency.
  */
 import * as fs from 'node:fs'
-import type { NativePath } from '../native-path.ts'
-import { describeAttributes } from './extended-attributes.ts'
-import { ioctls } from './native-calls.ts'
+import type { NativePath } from '../../system/files/native-path.ts'
+import { describeAttributes } from '../../system/files/extended-attributes.ts'
+import { ioctls } from '../../system/native/native-calls.ts'
 
 /** The inode flags of ioctl_iflags(2) that say how a directory is stored: indexed, in extents, or inline. No file inherits them. */
 const LAYOUT_FLAGS = 0x1000 | 0x80000 | 0x10000000

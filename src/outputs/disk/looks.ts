@@ -4,7 +4,7 @@
  */
 import type { BigIntStats } from 'node:fs'
 import { freeColumn, withLength } from './columns.ts'
-import { lookOf, type Look, type Stamp } from './look.ts'
+import { lookOf, type Look, type Stamp } from '../../system/files/look.ts'
 
 /** The words of a row that hold a field each. */
 const [MODE, UID, GID, LINKS] = [0, 1, 2, 3] as const

@@ -7,13 +7,13 @@
  */
 import * as fs from 'node:fs'
 import type { TreeEntry } from '../../core/content/tree.ts'
-import { errnoName } from '../failures.ts'
-import { nativePath, type NativePath } from '../native-path.ts'
-import type { Directory } from './directory.ts'
+import { errnoName } from '../../system/failures.ts'
+import { nativePath, type NativePath } from '../../system/files/native-path.ts'
+import type { Directory } from '../../system/files/directory.ts'
 import { rightsFor, setOwnerOfLink, setRights, setTime, setTimeAt, type OrderedRights, type Rights } from './rights.ts'
-import { makeSubvolumeLike } from './shared-blocks.ts'
-import { pooled } from '../mounts/pool-calls.ts'
-import { fsCall, runInPool, statusOf, type Series } from '../mounts/call-series.ts'
+import { makeSubvolumeLike } from '../../system/files/shared-blocks.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
+import { fsCall, runInPool, statusOf, type Series } from '../../system/mounts/call-series.ts'
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = fs.constants
 const DIRECTORY_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW

@@ -3,11 +3,11 @@
  * and the real call then reports its own error.
  */
 import * as fs from 'node:fs'
-import { errnoName } from '../failures.ts'
-import type { NativePath } from '../native-path.ts'
-import type { Directory } from './directory.ts'
-import type { Look } from './look.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { errnoName } from '../../system/failures.ts'
+import type { NativePath } from '../../system/files/native-path.ts'
+import type { Directory } from '../../system/files/directory.ts'
+import type { Look } from '../../system/files/look.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 const { W_OK, X_OK, O_DIRECTORY, O_WRONLY } = fs.constants
 /** Linux makes a file without a name with this flag of open(2). */

@@ -9,12 +9,12 @@
  * Those may be off, and do not apply to a program that reads links itself. Here the rule also covers everything below a planted directory.
  */
 import { basename, dirname, isAbsolute, join, sep } from 'node:path/posix'
-import { errnoName, notWritable, OutputFailure } from '../failures.ts'
-import { nativePath } from '../native-path.ts'
-import { Directory, isWithin, readLink } from './directory.ts'
-import { lookAt, lookAtReal, type Look } from './look.ts'
+import { errnoName, notWritable, OutputFailure } from '../../system/failures.ts'
+import { nativePath } from '../../system/files/native-path.ts'
+import { Directory, isWithin, readLink } from '../../system/files/directory.ts'
+import { lookAt, lookAtReal, type Look } from '../../system/files/look.ts'
 import { STICKY } from './permissions.ts'
-import { MAX_LINKS } from '../mounts/hung-disks.ts'
+import { MAX_LINKS } from '../../system/mounts/hung-disks.ts'
 
 export interface Link extends Pick<Look, 'uid' | 'mtimeNs' | 'ctimeNs'> {
   readonly target: string

@@ -2,14 +2,14 @@
  * Decides the owner and permissions of a written file. The order takes precedence, then the settings that the machine has made, then the
  * source's.
  */
-import { findAccount } from './accounts.ts'
-import { copyExtendedAttributes } from './extended-attributes.ts'
-import { errnoName, notWritable } from '../failures.ts'
-import type { Look } from './look.ts'
-import type { NativePath } from '../native-path.ts'
+import { findAccount } from '../../system/files/accounts.ts'
+import { copyExtendedAttributes } from '../../system/files/extended-attributes.ts'
+import { errnoName, notWritable } from '../../system/failures.ts'
+import type { Look } from '../../system/files/look.ts'
+import type { NativePath } from '../../system/files/native-path.ts'
 import { STICKY } from './permissions.ts'
 import type { Placing } from '../placing.ts'
-import { fsCall, statusIfThere, type Series } from '../mounts/call-series.ts'
+import { fsCall, statusIfThere, type Series } from '../../system/mounts/call-series.ts'
 
 const READ = 0o444
 /** The set-uid and set-gid bits. */

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path/posix'
 import type { HazardRefusal } from '../../core/lib/hazards/hazard-table.ts'
-import type { Look } from '../disk/look.ts'
+import type { Look } from '../../system/files/look.ts'
 import type { Step } from '../job.ts'
 import { andMore, type PlanFacts, type Writer } from './plan-facts.ts'
 

@@ -2,7 +2,7 @@
 import { dirname } from 'node:path/posix'
 import type { HazardRefusal } from '../../core/lib/hazards/hazard-table.ts'
 import type { TreeEntry } from '../../core/content/tree.ts'
-import type { Look } from '../disk/look.ts'
+import type { Look } from '../../system/files/look.ts'
 import type { Step } from '../job.ts'
 import type { RemovedFiles } from '../path-tally.ts'
 import type { Entries } from '../phases/planned-entries.ts'

@@ -4,8 +4,8 @@
  */
 import { basename, join, relative } from 'node:path/posix'
 import { allows, type Hazard, type HazardRefusal } from '../../core/lib/hazards/hazard-table.ts'
-import { isWithin } from '../disk/directory.ts'
-import { OutputFailure } from '../failures.ts'
+import { isWithin } from '../../system/files/directory.ts'
+import { OutputFailure } from '../../system/failures.ts'
 import { isExcluded } from '../spared.ts'
 import { isInStage } from '../stage-name.ts'
 import { findDanglingLinks } from './dangling-links.ts'

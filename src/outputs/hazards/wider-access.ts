@@ -9,7 +9,7 @@
  */
 import { join } from 'node:path/posix'
 import type { HazardRefusal } from '../../core/lib/hazards/hazard-table.ts'
-import type { Look } from '../disk/look.ts'
+import type { Look } from '../../system/files/look.ts'
 import type { Step } from '../job.ts'
 import { isOpenedUp } from '../phases/adjusting.ts'
 import { isWholeSource } from '../phases/step-rules.ts'

@@ -16,13 +16,13 @@ import { hostname } from 'node:os'
 import { basename, dirname } from 'node:path/posix'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToBytes } from '../../core/lib/path-bytes.ts'
-import { Directory, namesIn } from '../disk/directory.ts'
+import { Directory, namesIn } from '../../system/files/directory.ts'
 import { isOwn, STICKY } from '../disk/permissions.ts'
-import { errnoName, isGone } from '../failures.ts'
-import { nativePath } from '../native-path.ts'
+import { errnoName, isGone } from '../../system/failures.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import type { LockOwner } from '../placing.ts'
 import { holderEntry, LOCK_TIMES, lockModeIn, LockWatch, type LockTimes } from './lock-holders.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 export interface LockWishes {
   /** The holder has not got its content yet. It does not wait, and it loses the lock to a member that has waited `graceMs`. */

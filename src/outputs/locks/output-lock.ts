@@ -4,10 +4,10 @@
  */
 import { basename, dirname, join } from 'node:path'
 import { DestinationLock, lockNameOf } from './destination-lock.ts'
-import { Directory } from '../disk/directory.ts'
-import { isSame, lookAt, type Look } from '../disk/look.ts'
+import { Directory } from '../../system/files/directory.ts'
+import { isSame, lookAt, type Look } from '../../system/files/look.ts'
 import type { OutputHost } from '../job.ts'
-import { blockingMountOf, isRemote } from '../mounts/mount-table.ts'
+import { blockingMountOf, isRemote } from '../../system/mounts/mount-table.ts'
 import type { Destination, OutputOptions } from '../open-job.ts'
 
 export class OutputLock {

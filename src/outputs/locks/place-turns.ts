@@ -1,5 +1,5 @@
 /** Serialises outputs to the same path, or to paths of which one is below the other. */
-import { isWithin } from '../disk/directory.ts'
+import { isWithin } from '../../system/files/directory.ts'
 
 /** The paths that outputs are working at. */
 export class Turns {

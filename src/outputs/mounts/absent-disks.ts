@@ -1,8 +1,8 @@
 /** Finds the file systems that /etc/fstab lists and that are not mounted. Files below such a mount point land on the disk above it. */
 import { readFileSync } from 'node:fs'
 import { posix } from 'node:path'
-import { trace } from './hung-disks.ts'
-import { pathOfField } from './mount-table.ts'
+import { trace } from '../../system/mounts/hung-disks.ts'
+import { pathOfField } from '../../system/mounts/mount-table.ts'
 import type { Mounts } from './mounts.ts'
 
 /**

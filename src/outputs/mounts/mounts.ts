@@ -1,8 +1,8 @@
 /** The mount points that this process sees, from `/proc/self/mountinfo` (proc_pid_mountinfo(5)); none where there is no such file. */
 import { readdir, readFile, readlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path/posix'
-import { isWithin } from '../disk/directory.ts'
-import { ownMounts, parseTable, type Mount } from './mount-table.ts'
+import { isWithin } from '../../system/files/directory.ts'
+import { ownMounts, parseTable, type Mount } from '../../system/mounts/mount-table.ts'
 
 /** Mount points below, or at, one directory. */
 export class Mounts {

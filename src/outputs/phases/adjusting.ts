@@ -1,6 +1,6 @@
 /** Tells whether an entry that has the right bytes still needs other rights or another time. */
 import type { Job, Step } from '../job.ts'
-import type { Stamp } from '../disk/look.ts'
+import type { Stamp } from '../../system/files/look.ts'
 import type { Rights } from '../disk/rights.ts'
 
 export function needsChange(

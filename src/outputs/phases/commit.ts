@@ -10,13 +10,23 @@ import type { OutputLock } from '../locks/output-lock.ts'
 import { closedMode, isTime, needsChange } from './adjusting.ts'
 import { checksumOf, writeInto, writeSynced } from '../file-bytes.ts'
 import { formatLine, lingeringPaths, type DeliveredEntry } from '../delivered.ts'
-import type { Directory, Base } from '../disk/directory.ts'
-import { exchange } from '../disk/name-exchange.ts'
-import { about, cannotRemove, disturbed, errnoName, isDisturbed, isGone, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import type { Directory, Base } from '../../system/files/directory.ts'
+import { exchange } from '../../system/files/name-exchange.ts'
+import {
+  about,
+  cannotRemove,
+  disturbed,
+  errnoName,
+  isDisturbed,
+  isGone,
+  NOT_TO_THEM,
+  notWritable,
+  OutputFailure,
+} from '../../system/failures.ts'
 import { batchesOf, shownPath, splitPath, type Job, type Step } from '../job.ts'
-import { lookAt, lookOf, type Look, type Stamp } from '../disk/look.ts'
+import { lookAt, lookOf, type Look, type Stamp } from '../../system/files/look.ts'
 import { readChecksum } from '../local-changes.ts'
-import type { NativePath } from '../native-path.ts'
+import type { NativePath } from '../../system/files/native-path.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import { isOwn } from '../disk/permissions.ts'
 import type { PlacedFiles, Rescued } from '../placing.ts'
@@ -34,8 +44,8 @@ import { countSteps } from './step-counts.ts'
 import { Sweep } from './sweep.ts'
 import { isListInDoubt } from '../hazards/plan-facts.ts'
 import { hasNewIds, idsAfter } from '../hazards/source-lineage.ts'
-import { pooled } from '../mounts/pool-calls.ts'
-import { runInPool } from '../mounts/call-series.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
+import { runInPool } from '../../system/mounts/call-series.ts'
 
 const { O_RDONLY, O_WRONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 /** Errors of a rename onto a name that another process has taken in the meantime. */

@@ -3,10 +3,10 @@
  * has no stamp of a directory. But a file that a delivery wrote, and that is still in it, shows that it is the same one.
  */
 import { findDelivered, type Delivered } from '../delivered.ts'
-import { lookAt, lookOf, type Look } from '../disk/look.ts'
+import { lookAt, lookOf, type Look } from '../../system/files/look.ts'
 import { checkNotPlanted } from '../disk/planted.ts'
 import { pathIn, splitPath, type Job } from '../job.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 /** Caches the answer for each job, because a plan asks once for every entry of that user. */
 const owners = new WeakMap<Job, Promise<number | undefined>>()

@@ -4,7 +4,7 @@
  */
 import type { DeliveredEntry } from '../delivered.ts'
 import { MIN_BATCH_ENTRIES, REPLACEABLE } from '../disk/file-batches.ts'
-import { isSame, type Look } from '../disk/look.ts'
+import { isSame, type Look } from '../../system/files/look.ts'
 import { Looks } from '../disk/looks.ts'
 import { batchesOf, pathIn, shownPath, splitPath, type Job } from '../job.ts'
 import type { PlannedEntry } from './planned-entries.ts'

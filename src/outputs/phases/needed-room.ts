@@ -1,12 +1,12 @@
 /** Checks that the files of a plan fit on their disks. Files that stay need no room. Replaced ones give theirs back only afterwards. */
 import { appendTo } from '../../core/lib/multimaps.ts'
-import { OutputFailure } from '../failures.ts'
+import { OutputFailure } from '../../system/failures.ts'
 import { solidBytes } from '../file-bytes.ts'
 import { firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { sizeOf, withInner } from './inner-steps.ts'
 import { MIN_SHARING_HOMES } from './stages.ts'
 import { freeInodes } from '../mounts/inodes.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 /** Refuses only steps that certainly do not fit. A source without `roomAt` is not checked. Each stage takes an inode, unless it exists. */
 export async function checkRoom(job: Job, steps: readonly Step[], hasStages: boolean = false): Promise<void> {

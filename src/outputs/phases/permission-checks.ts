@@ -1,14 +1,14 @@
 /** Finds the steps of a plan that would fail for a lack of permission. Without this, some would fail after others have changed files. */
 import * as fs from 'node:fs'
 import { allows } from '../../core/lib/hazards/hazard-table.ts'
-import type { Directory } from '../disk/directory.ts'
-import type { Look } from '../disk/look.ts'
+import type { Directory } from '../../system/files/directory.ts'
+import type { Look } from '../../system/files/look.ts'
 import { isOwn, unlinkingIn, whyUnchangeable } from '../disk/permissions.ts'
-import { about, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../failures.ts'
+import { about, errnoName, NOT_TO_THEM, notWritable, OutputFailure } from '../../system/failures.ts'
 import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { isGiven, needsChange } from './adjusting.ts'
 import { inBatchesOr } from './step-batches.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants
 

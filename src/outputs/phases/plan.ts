@@ -14,7 +14,7 @@
  */
 import { findDelivered } from '../delivered.ts'
 import { Looks } from '../disk/looks.ts'
-import { cannotRemove } from '../failures.ts'
+import { cannotRemove } from '../../system/failures.ts'
 import { batchesOf, shownPath, type Job, type Step } from '../job.ts'
 import { needsChange } from './adjusting.ts'
 import { planSteps } from './entry-steps.ts'

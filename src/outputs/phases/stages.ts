@@ -8,18 +8,18 @@
  */
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import type { Directory } from '../disk/directory.ts'
-import type { Base } from '../disk/directory.ts'
-import { DiskSyncs } from '../disk/disk-sync.ts'
+import type { Directory } from '../../system/files/directory.ts'
+import type { Base } from '../../system/files/directory.ts'
+import { DiskSyncs } from '../../system/files/disk-sync.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
-import { lookAt } from '../disk/look.ts'
+import { lookAt } from '../../system/files/look.ts'
 import { Mounts } from '../mounts/mounts.ts'
-import { about, disturbed, errnoName, goneOrThrow, isGone, NOT_TO_THEM, notWritable } from '../failures.ts'
+import { about, disturbed, errnoName, goneOrThrow, isGone, NOT_TO_THEM, notWritable } from '../../system/failures.ts'
 import { batchesOf, firstOfEachHome, shownPath, type Job, type Step } from '../job.ts'
 import { forEachOf } from '../parallel.ts'
 import { remove } from '../removal.ts'
 import { inBatches, inBatchesOr } from './step-batches.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 const SYNCS_AT_A_TIME = 16
 /** With fewer directories than this, each gets a stage of its own. */

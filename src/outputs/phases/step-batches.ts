@@ -1,10 +1,10 @@
 /** Handles the steps of an output many at a time. */
 import { join } from 'node:path'
-import type { Base } from '../disk/directory.ts'
+import type { Base } from '../../system/files/directory.ts'
 import { FileList } from '../disk/file-list.ts'
 import type { ByteReader } from '../file-bytes.ts'
 import { pathBelow, shownPath, type Job, type Step } from '../job.ts'
-import type { Stamp } from '../disk/look.ts'
+import type { Stamp } from '../../system/files/look.ts'
 import { fileStampOf, type Looks } from '../disk/looks.ts'
 import { isTurnDue } from '../parallel.ts'
 import type { PlannedEntry } from './planned-entries.ts'

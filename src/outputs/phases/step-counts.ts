@@ -1,7 +1,7 @@
 /** Counts the steps of a plan for a receipt or a dry run, and judges the number of its removals. */
 import { amountOf } from '../../core/lib/amount.ts'
 import { findDelivered } from '../delivered.ts'
-import { OutputFailure } from '../failures.ts'
+import { OutputFailure } from '../../system/failures.ts'
 import type { Step } from '../job.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import type { PlacedFiles, Placing, Preview } from '../placing.ts'

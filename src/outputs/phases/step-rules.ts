@@ -4,11 +4,11 @@
  */
 import type { TreeEntry } from '../../core/content/tree.ts'
 import { findDelivered, type DeliveredEntry, type Mark } from '../delivered.ts'
-import { isSame, type Look, type Stamp } from '../disk/look.ts'
+import { isSame, type Look, type Stamp } from '../../system/files/look.ts'
 import { ownUmask } from '../disk/own-umask.ts'
 import { hasGivenMode, NOT_ORDERED, parentMode, rightsFor, type Rights } from '../disk/rights.ts'
 import { checkKind } from '../early-checks.ts'
-import { inTheWay, notWritable, OutputFailure } from '../failures.ts'
+import { inTheWay, notWritable, OutputFailure } from '../../system/failures.ts'
 import type { Job, Step } from '../job.ts'
 import type { OutputSource } from '../output-source.ts'
 import { mayDisplaceOwn } from '../rescue/rescue-terms.ts'

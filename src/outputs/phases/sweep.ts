@@ -3,10 +3,10 @@
  * commit fails once it has recorded that entry.
  */
 import { join } from 'node:path'
-import type { Directory } from '../disk/directory.ts'
+import type { Directory } from '../../system/files/directory.ts'
 import { MIN_BATCH_ENTRIES } from '../disk/file-batches.ts'
-import { isReliable, isSame, lookAt, type Look } from '../disk/look.ts'
-import { errnoName, isGone } from '../failures.ts'
+import { isReliable, isSame, lookAt, type Look } from '../../system/files/look.ts'
+import { errnoName, isGone } from '../../system/failures.ts'
 import { batchesOf, pathIn, shownPath, splitPath, type Job } from '../job.ts'
 import { compareWithRecord } from '../local-changes.ts'
 import { remove, removeIfEmpty } from '../removal.ts'
@@ -15,7 +15,7 @@ import { isInStage } from '../stage-name.ts'
 import { mayGoWith } from './entry-steps.ts'
 import type { Removals } from './removals.ts'
 import { inBatchesOr } from './step-batches.ts'
-import { pooled } from '../mounts/pool-calls.ts'
+import { pooled } from '../../system/mounts/pool-calls.ts'
 
 export class Sweep {
   /** Files and links that are gone. */

@@ -4,11 +4,11 @@
  */
 import type { OpenRecord } from '../delivered.ts'
 import { findDelivered, type Delivered } from '../delivered.ts'
-import { lookAt } from '../disk/look.ts'
+import { lookAt } from '../../system/files/look.ts'
 import type { Looks } from '../disk/looks.ts'
 import type { Rights } from '../disk/rights.ts'
 import { checkUnmounted } from '../early-checks.ts'
-import { about, notWritable } from '../failures.ts'
+import { about, notWritable } from '../../system/failures.ts'
 import { shownPath, type Job, type OldDirectory, type Step } from '../job.ts'
 import type { Placing } from '../placing.ts'
 import { findStaying, type MayGo } from '../removal.ts'

@@ -8,8 +8,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { allows } from '../../core/lib/hazards/hazard-table.ts'
-import { isWithin } from '../disk/directory.ts'
-import { OutputFailure } from '../failures.ts'
+import { isWithin } from '../../system/files/directory.ts'
+import { OutputFailure } from '../../system/failures.ts'
 import type { Job } from '../job.ts'
 import { MAX_LEFT_BYTES, PathTally } from '../path-tally.ts'
 import type { Placing, Rescued } from '../placing.ts'

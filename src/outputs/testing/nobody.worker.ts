@@ -1,6 +1,6 @@
 /** The process of `asNobody`. */
-import { loadAddon } from '../disk/addons.ts'
-import { OutputFailure } from '../failures.ts'
+import { loadAddon } from '../../system/native/addons.ts'
+import { OutputFailure } from '../../system/failures.ts'
 import { writeOutput } from '../output.ts'
 import { NOBODY, type NobodysOrder, type NobodysResult } from './as-nobody.ts'
 import { previewOf, SampleHost, SampleSource, treeOf } from './sample-source.ts'

@@ -1,7 +1,7 @@
 /** Polycast's process on a host. It answers the operator's calls on standard input and output, and ends with that connection. */
-import { explainOutermost } from '../../agent/base/errno.ts'
-import { serialiseError } from '../../agent/base/errors.ts'
-import { awakeClock } from '../../agent/base/time/clock.ts'
+import { explainOutermost } from '../../system/errno.ts'
+import { serialiseError } from '../../system/errors.ts'
+import { awakeClock } from '../../system/time/clock.ts'
 import { CallSeal, SEAL_CALL } from '../shared/call-seal.ts'
 import { Channels } from '../shared/channels.ts'
 import { HOST_CALLS, type HostCalls } from './host-calls.ts'

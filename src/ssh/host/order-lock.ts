@@ -6,8 +6,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { dirname, relative, resolve } from 'node:path'
-import type { Directory } from '../../outputs/disk/directory.ts'
-import { lookAt } from '../../outputs/disk/look.ts'
+import type { Directory } from '../../system/files/directory.ts'
+import { lookAt } from '../../system/files/look.ts'
 import { openTrusted } from '../../outputs/disk/planted.ts'
 import { DestinationLock, lockNameOf } from '../../outputs/locks/destination-lock.ts'
 

@@ -8,9 +8,9 @@ import { once } from 'node:events'
 import { createServer, get, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { isIP, type AddressInfo, type Socket } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { firstWay } from '../../agent/base/first-way.ts'
-import { isSameSecret } from '../../agent/base/keys/same-secret.ts'
-import { SharedPlaces } from '../../agent/base/network/shared-places.ts'
+import { firstWay } from '../../system/first-way.ts'
+import { isSameSecret } from '../../agent/credentials/keys/same-secret.ts'
+import { SharedPlaces } from '../../system/network/shared-places.ts'
 import type { HostContext } from '../shared/host-context.ts'
 
 export interface SitePlace {

@@ -2,7 +2,7 @@
  * Reads an Ansible inventory. The JSON that `ansible-inventory --list` and inventory scripts print needs no Ansible. That program turns
  * any other form into this one.
  */
-import { fail } from '../../agent/base/errors.ts'
+import { fail } from '../../system/errors.ts'
 import { asRecord, isRecord, parseJson } from '../../core/lib/unknown-values.ts'
 import type { ListedHost } from '../shared/host-list.ts'
 import { loginOf, textOf, unevaluated, type LoginFlags, type Variables } from './ansible-login.ts'

@@ -4,7 +4,7 @@
  * would break or weaken a session.
  */
 import { parseArgs } from 'node:util'
-import { fail } from '../../agent/base/errors.ts'
+import { fail } from '../../system/errors.ts'
 import { allows, type Allowing } from '../../core/lib/hazards/hazard-table.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import type { ListedHost } from '../shared/host-list.ts'

@@ -4,8 +4,8 @@ import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
 import { promisify } from 'node:util'
-import { errnoOf, rethrow } from '../../agent/base/errno.ts'
-import { fail } from '../../agent/base/errors.ts'
+import { errnoOf, rethrow } from '../../system/errno.ts'
+import { fail } from '../../system/errors.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 
 export interface InventorySource {

@@ -12,9 +12,9 @@ import { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { explainError } from '../../agent/base/errno.ts'
-import { fail } from '../../agent/base/errors.ts'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { explainError } from '../../system/errno.ts'
+import { fail } from '../../system/errors.ts'
+import { onAbort } from '../../system/waiting.ts'
 import { userCache } from '../shared/private-folder.ts'
 
 /** With its line end, an answer of this size passes a pipe in one piece. */

@@ -8,7 +8,7 @@
  * as `web[0]` are not taken, because the order of hosts in Ansible's listing differs between its versions.
  */
 import { isIP } from 'node:net'
-import { fail } from '../../agent/base/errors.ts'
+import { fail } from '../../system/errors.ts'
 
 /** The hosts that each name of a group or of a host stands for. */
 export type HostNames = ReadonlyMap<string, readonly string[]>

@@ -1,5 +1,5 @@
 /** The time limit of one step of a login. The wait for a person or for another host does not count. */
-import { awakeClock } from '../../agent/base/time/clock.ts'
+import { awakeClock } from '../../system/time/clock.ts'
 
 export class LoginTimeout {
   readonly #limitMs: number

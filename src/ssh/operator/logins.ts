@@ -2,9 +2,9 @@
  * Logs in to many hosts, at a pace that a jump host can handle. sshd drops connections at random once ten wait for their login
  * (`MaxStartups`). So fewer begin at a time, and a dropped one is tried again.
  */
-import { fail, isPolycastError, type PolycastError } from '../../agent/base/errors.ts'
-import { awakeClock } from '../../agent/base/time/clock.ts'
-import { onAbort, pause, within } from '../../agent/base/waiting.ts'
+import { fail, isPolycastError, type PolycastError } from '../../system/errors.ts'
+import { awakeClock } from '../../system/time/clock.ts'
+import { onAbort, pause, within } from '../../system/waiting.ts'
 import { backoffMs } from '../../core/lib/backoff.ts'
 import { formatDuration } from '../../core/lib/quantities.ts'
 import type { SshTarget } from '../shared/host-list.ts'

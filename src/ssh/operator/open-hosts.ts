@@ -1,6 +1,6 @@
 /** Logs in to the hosts of a command, and starts Polycast's process on each. A host that fails does not affect the others. */
-import { asPolycastError, type PolycastError } from '../../agent/base/errors.ts'
-import { onAbort } from '../../agent/base/waiting.ts'
+import { asPolycastError, type PolycastError } from '../../system/errors.ts'
+import { onAbort } from '../../system/waiting.ts'
 import type { HostSession } from './host-session.ts'
 import { Logins, type LoginSettings } from './logins.ts'
 import type { RemoteShell } from '../shared/remote-shell.ts'

@@ -1,5 +1,5 @@
 /** The questions of one login that may need the password. Each ssh gets the password once, and only at a prompt that asks for one. */
-import { asPolycastError, fail, isPolycastError } from '../../agent/base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../system/errors.ts'
 import { lastWords } from '../shared/login-failure.ts'
 import type { RemoteShell } from '../shared/remote-shell.ts'
 import type { PasswordTry, SharedPassword } from './shared-password.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { ManualClock } from '../../agent/base/testing/manual-clock.ts'
-import type { PolycastError } from '../../agent/base/errors.ts'
+import { ManualClock } from '../../system/testing/manual-clock.ts'
+import type { PolycastError } from '../../system/errors.ts'
 import { SharedPassword, type PasswordSource, type PasswordTry } from './shared-password.ts'
 
 /** Four hosts ask at once. `tries` and `errors` fill as they get their turns. */

@@ -2,9 +2,9 @@
  * One password for all hosts. A directory service locks an account after a few wrong tries, on whichever hosts they were made. So hosts
  * try the password one at a time until one has accepted it, and none tries it twice. Only a host that asks for it takes a turn.
  */
-import { fail, type PolycastError } from '../../agent/base/errors.ts'
-import { awakeClock, type Clock } from '../../agent/base/time/clock.ts'
-import { unlessAborted } from '../../agent/base/waiting.ts'
+import { fail, type PolycastError } from '../../system/errors.ts'
+import { awakeClock, type Clock } from '../../system/time/clock.ts'
+import { unlessAborted } from '../../system/waiting.ts'
 import type { SshTarget } from '../shared/host-list.ts'
 
 /** The first host may have a password of its own, so a second one tries too. pam_faillock locks an account at the third failure. */

@@ -2,7 +2,7 @@
  * Turns a login's shell into that of another user (docs/specs/23-ssh.md §10). All later work on the host happens in the new shell, so
  * the program, its state and the history of releases are that user's own, and the login user has no part in them.
  */
-import { fail, isPolycastError } from '../../agent/base/errors.ts'
+import { fail, isPolycastError } from '../../system/errors.ts'
 import { escaped, shellWord } from '../../core/lib/escaped-text.ts'
 import type { RemoteShell, ScriptResult } from '../shared/remote-shell.ts'
 import { EXPIRED } from './password-login.ts'

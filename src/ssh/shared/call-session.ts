@@ -3,9 +3,9 @@
  * Under sudo the calls and their answers are sealed, because sudo may log all input and output.
  */
 import type { Duplex } from 'node:stream'
-import { deserialiseError, fail, type PolycastError } from '../../agent/base/errors.ts'
-import { awakeClock } from '../../agent/base/time/clock.ts'
-import { unlessAborted, within } from '../../agent/base/waiting.ts'
+import { deserialiseError, fail, type PolycastError } from '../../system/errors.ts'
+import { awakeClock } from '../../system/time/clock.ts'
+import { unlessAborted, within } from '../../system/waiting.ts'
 import { asRecord } from '../../core/lib/unknown-values.ts'
 import { HOST_COMMAND } from './host-context.ts'
 import { CallSeal, SEAL_CALL } from './call-seal.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { isPolycastError } from '../../agent/base/errors.ts'
+import { isPolycastError } from '../../system/errors.ts'
 import { MAX_HOSTS, targetsOf } from './host-list.ts'
 
 const targets = (...entries: string[]) => targetsOf(entries.map((entry) => ({ entry, where: 'Line 1' })))

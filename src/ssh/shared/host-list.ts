@@ -5,8 +5,8 @@
  *     range = "[" span *("," span) "]"                   anywhere in an entry, as in Slurm and pdsh
  *     span  = number [("-" | ":") number]                leading zeros set the width
  */
-import { familyOf } from '../../agent/base/addresses.ts'
-import { fail } from '../../agent/base/errors.ts'
+import { familyOf } from '../../system/network/addresses.ts'
+import { fail } from '../../system/errors.ts'
 
 /** Each host costs an ssh process and some descriptors here. Larger fleets are better served by agents. */
 export const MAX_HOSTS = 1000

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { HASH_PACKAGE } from '../../agent/base/blake-hash.ts'
+import { HASH_PACKAGE } from '../../system/native/blake-hash.ts'
 
 /** Contents by their paths in the package. */
 export type Files = Map<string, Buffer>

@@ -1,5 +1,5 @@
 /** Turns the output of a failed ssh login into an error with suitable advice. The patterns match the messages of OpenSSH. */
-import { fail, type PolycastError } from '../../agent/base/errors.ts'
+import { fail, type PolycastError } from '../../system/errors.ts'
 
 /** ssh ends with this code for its own failures, and otherwise with that of the remote command. */
 const SSH_FAILED = 255

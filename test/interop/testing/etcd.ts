@@ -12,7 +12,7 @@ import { createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { TestContext } from 'node:test'
-import { formatAddress } from '#src/agent/base/addresses.js'
+import { formatAddress } from '#src/system/network/addresses.js'
 import { nextAddress, until } from '../../testing/cluster.ts'
 
 const isInstalled = (process.env['PATH'] ?? '').split(':').some((folder) => existsSync(path.join(folder, 'etcd')))

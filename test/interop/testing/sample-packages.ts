@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { buffer } from 'node:stream/consumers'
 import { crc32 } from 'node:zlib'
-import { fileOf, packArchive } from '#src/agent/base/tar/tar-gzip.js'
+import { fileOf, packArchive } from '#src/system/tar/tar-gzip.js'
 import { sha256 } from '../../testing/cluster.ts'
 import type { FileServer } from './file-server.ts'
 

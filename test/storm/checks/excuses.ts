@@ -2,7 +2,7 @@
  * The failures that the manual allows, by their codes. Each rule looks in the history for a cause of that failure at that member. A code
  * without a rule is never excused, and a busy machine excuses nothing.
  */
-import type { ErrorCode } from '#src/agent/base/error-table.js'
+import type { ErrorCode } from '#src/system/error-table.js'
 import { UPSTREAM, type Fault, type History, type Order, type Span } from '../history.ts'
 import {
   coordinatorsOf,

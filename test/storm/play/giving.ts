@@ -1,7 +1,7 @@
 /** The two ways to give an order and follow it to its end: the API, and a command. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ErrorBody } from '#src/agent/base/errors.js'
-import { onAbort } from '#src/agent/base/waiting.js'
+import type { ErrorBody } from '#src/system/errors.js'
+import { onAbort } from '#src/system/waiting.js'
 import type { DeliveryInfo, Receipt } from '#src/agent/deliveries/orders/delivery-info.js'
 import { NO_ANSWER } from '../checks/excuses.ts'
 import type { Failure, Order } from '../history.ts'

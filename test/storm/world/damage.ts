@@ -1,7 +1,7 @@
 /** Damages files as a bad disk or its repair does. */
 import fs from 'node:fs'
 import path from 'node:path'
-import { writeUnnoticed } from '#src/agent/base/testing/rot.js'
+import { writeUnnoticed } from '#src/system/testing/rot.js'
 import type { Random } from '#src/core/lib/random.js'
 
 export const HARMS = ['rot', 'truncation', 'loss'] as const

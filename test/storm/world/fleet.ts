@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { MemberList } from '#src/agent/api/http/schemas/schemas-gossip.js'
-import type { LOG_CODES } from '#src/agent/base/log-code-table.js'
+import type { LOG_CODES } from '#src/agent/monitoring/log-code-table.js'
 import { Agent, MIB, nextAddress } from '../../testing/cluster.ts'
 import { SecuredCluster } from '../../testing/secured-directory.ts'
 import { EVERYBODY, type Fault, type MemberFacts } from '../history.ts'

@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, rmdirSync, truncateSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { fromCLibrary } from '#src/agent/base/files/c-library.js'
+import { fromCLibrary } from '#src/system/native/c-library.js'
 import { runTool } from './run-tool.ts'
 
 /** The image is sparse. */

@@ -1,7 +1,7 @@
 /** A destination, which has the same name on all members. The storm looks at its files as a reader on that machine would. */
 import fs from 'node:fs'
 import path from 'node:path'
-import { writeUnnoticed } from '#src/agent/base/testing/rot.js'
+import { writeUnnoticed } from '#src/system/testing/rot.js'
 import { areSame } from '../checks/destinations.ts'
 import { EDITED, type Hashes, type Sighting } from '../history.ts'
 import type { Recorder } from '../recorder.ts'

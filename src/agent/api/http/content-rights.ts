@@ -3,13 +3,13 @@
  * this node, and those of the names that it was allowed. All other callers have every content.
  */
 import { hash } from 'node:crypto'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { Names } from '../../deliveries/catalog/moved-names.ts'
 import { NAME_SOURCE } from '../../deliveries/catalog/name-record.ts'
 import type { SendOrder } from '../../deliveries/orders/order-requests.ts'
 import type { ApiCaller } from '../../security/access/api-access.ts'
 import { holderOf, isLimited, mayTakeName } from '../../security/access/token-limits.ts'
-import type { Identity } from '../../base/certificates/material.ts'
+import type { Identity } from '../../credentials/certificates/material.ts'
 import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
 import { isContentId, keyOf, parseSendSource } from '../../deliveries/contents/source-name.ts'
 import type { RouteRequest } from './route.ts'

@@ -1,7 +1,7 @@
 /** Begins answers that go on as long as their client reads: subscriptions and live streams. */
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { descriptorOf, systemCalls } from '../../transfer/multicast/sockets/system-calls.ts'
+import { descriptorOf, systemCalls } from '../../../system/sockets/system-calls.ts'
 
 /** IPPROTO_TCP and TCP_NOTSENT_LOWAT, tcp(7). */
 const LEVEL = 6

@@ -4,7 +4,7 @@ import { createServer, get } from 'node:http'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import test from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import { EventStream, QUIET_MS } from './event-stream.ts'
 
 test('a client hears something while nothing happens, and its lines stay JSON', async (t) => {

@@ -8,8 +8,8 @@
  * all clients together (backlog.ts).
  */
 import type { ServerResponse } from 'node:http'
-import { systemClock } from '../../base/time/clock.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Replacer } from './shown-sources.ts'
 import { Backlog, type Waiting } from './backlog.ts'
 

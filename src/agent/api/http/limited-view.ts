@@ -2,7 +2,7 @@
  * Keeps from a limited token the names and figures that depend on the orders of others (docs/specs/14-access.md §8). The bytes that a
  * machine has fetched tell which chunks it had already, and so would confirm a guess at a secret.
  */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Receipt } from '../../deliveries/orders/delivery-info.ts'
 import type { ApiCaller } from '../../security/access/api-access.ts'
 import { isLimited } from '../../security/access/token-limits.ts'

@@ -1,5 +1,5 @@
 /** Checks the use of a topic or a stream against the caller's token, and against the limits of this node. */
-import { allowsLive, beyondLimits, LIVE_WORDS, type LiveAction } from '../../base/rights/member-limits.ts'
+import { allowsLive, beyondLimits, LIVE_WORDS, type LiveAction } from '../../credentials/rights/member-limits.ts'
 import { mustBeAllowed } from '../../security/access/token-limits.ts'
 import type { RouteRequest } from './route.ts'
 

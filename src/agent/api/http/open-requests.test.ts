@@ -9,7 +9,7 @@ import { readAccessToken } from '../../security/access/access-token.ts'
 import { AgentAccess } from '../../security/access/agent-access.ts'
 import { apiTokenFile, makeApiToken } from '../../security/access/api-token.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
-import { until } from '../../base/testing/test-time.ts'
+import { until } from '../../../system/testing/test-time.ts'
 import { TestApi } from './testing/test-api.ts'
 
 const WITHIN_MS = 2000

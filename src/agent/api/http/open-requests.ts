@@ -5,7 +5,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ApiAccess } from '../../security/access/api-access.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 
 const CHECK_EVERY_MS = 1000
 

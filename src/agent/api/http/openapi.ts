@@ -1,10 +1,10 @@
 /** The OpenAPI 3.1 document of the HTTP API, made from the table of routes and the schemas: nothing in it is written by hand. */
 import { z } from 'zod'
-import { ERRORS } from '../../base/error-table.ts'
-import type { ErrorCode } from '../../base/error-table.ts'
+import { ERRORS } from '../../../system/error-table.ts'
+import type { ErrorCode } from '../../../system/error-table.ts'
 import type { Route, RouteResponse } from './route.ts'
 import { ROUTES } from './routes/routes.ts'
-import { API_SCHEMAS } from '../../base/named-objects.ts'
+import { API_SCHEMAS } from '../../schemas/named-objects.ts'
 import { errorReply } from './schemas/schemas.ts'
 
 type Json = { [key: string]: unknown }

@@ -1,7 +1,7 @@
 /** The three ways to answer a running order: with a stream of events, with its final result alone, or as soon as it has begun. */
 import { z } from 'zod'
-import { onAbort } from '../../base/waiting.ts'
-import { asPolycastError, deserialiseError, fail, serialiseError } from '../../base/errors.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { asPolycastError, deserialiseError, fail, serialiseError } from '../../../system/errors.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { isMadeId } from '../../deliveries/orders/ids.ts'
 import { EventStream } from './event-stream.ts'

@@ -1,6 +1,6 @@
 /** Bytes in JSON: in base64 both ways, and as text where people write or read them. */
 import { isUtf8 } from 'node:buffer'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { GivenBytes, ShownBytes } from './schemas/schemas-gossip.ts'
 
 /** The bytes that a request gives. Errors: bad-request (both forms at once). */

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { covers } from '../../../core/live/topic-names.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 
 /** Patterns of topics and streams, and origins of pages; `*` is any origin. */
 export interface PlayRules {

@@ -1,5 +1,5 @@
 /** Reads the durations and times in the query of a request. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { parseDuration } from '../../operations/config/units.ts'
 
 const MAX_DURATION_MS = 100 * 365 * 86_400_000

@@ -2,8 +2,8 @@
 import { piecesOf } from '../../deliveries/contents/pieces.ts'
 import { writeBytes } from '../../deliveries/contents/write-bytes.ts'
 import type { ContentInfo } from '../../transfer/store/content-info.ts'
-import { fail, serialiseError } from '../../base/errors.ts'
-import { parseRange } from '../../base/serving/range-header.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
+import { parseRange } from '../../../system/serving/range-header.ts'
 import type { ApiParts, RouteReply, RouteRequest } from './route.ts'
 
 /** Looks up a content of this node by its id or a prefix of it. Errors: content-not-found, content-ambiguous. */

@@ -1,8 +1,8 @@
 /** Logs why the source of a stream was refused. Encoders do not read the answer, so the log is the only place where the reason shows. */
 import type { IncomingMessage } from 'node:http'
-import type { CodedLog } from '../../base/coded-log.ts'
-import { serialiseError, type PolycastError } from '../../base/errors.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import { serialiseError, type PolycastError } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 
 /** Anybody can reach the address for players, so further refusals in a minute are only counted. */
 const MAX_LINES = 30

@@ -1,5 +1,5 @@
 /** Finds the route of a request, and the values of each `{name}` in its path. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Route } from './route.ts'
 
 /** A route, and the values of its path parameters. */

@@ -3,10 +3,10 @@ import type { IncomingMessage } from 'node:http'
 import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js'
 import { z } from 'zod'
 import { MAX_KEY_BYTES, MAX_PAYLOAD_BYTES, RECORDS_TYPE, RecordWriter } from '../../../core/live/message-records.ts'
-import { fail } from '../../base/errors.ts'
-import { explainError } from '../../base/errno.ts'
-import { textOf } from '../../base/files/text-file.ts'
-import { contentTypeOf, readBody } from '../../base/serving/request-body.ts'
+import { fail } from '../../../system/errors.ts'
+import { explainError } from '../../../system/errno.ts'
+import { textOf } from '../../../system/files/text-file.ts'
+import { contentTypeOf, readBody } from '../../../system/serving/request-body.ts'
 
 /** The longest message fits, also in base64. */
 const MAX_BODY_BYTES = 2 * MAX_PAYLOAD_BYTES

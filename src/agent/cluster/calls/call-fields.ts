@@ -2,9 +2,9 @@
 import { z } from 'zod'
 import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { PRIORITIES } from '../../../core/lib/priority.ts'
-import { MAX_RULES_CHARACTERS } from '../../base/source-choice.ts'
-import { fail } from '../../base/errors.ts'
-import type { ErrorBody } from '../../base/errors.ts'
+import { MAX_RULES_CHARACTERS } from '../../../outputs/source-choice.ts'
+import { fail } from '../../../system/errors.ts'
+import type { ErrorBody } from '../../../system/errors.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
 
 /** zod would compile a function for each schema at its first use. That costs a first delivery more than it saves in a thousand calls. */

@@ -1,6 +1,6 @@
 /** The calls by which seeds keep and tell the keys of publishers (docs/specs/16-chains.md §12). */
 import { z } from 'zod'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { nodeName, nothing } from './call-fields.ts'
 import { nodeCall } from './node-call.ts'
 

@@ -2,10 +2,10 @@
  * Calls to members by name. This module finds the address, aborts when the membership declares the member dead, and validates the answer.
  */
 import type { z } from 'zod'
-import type { CodedLog } from '../../base/coded-log.ts'
-import { onAbort } from '../../base/waiting.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import { onAbort } from '../../../system/waiting.ts'
 import type { Caller, CallOptions, DataPlane, Ticket } from '../../transfer/data-plane/data-plane.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import { isLimited, swarmAddressOf, type Member } from '../membership/member.ts'
 import type { MemberView } from '../membership/membership.ts'
 import { hasFeature, OLDEST_PROTOCOL, type Feature } from '../membership/protocol.ts'

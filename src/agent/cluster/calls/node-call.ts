@@ -3,8 +3,8 @@
  * Each subject lists its calls in one table, at the end of its file of messages.
  */
 import type { z } from 'zod'
-import type { CallName } from '../../base/rights/call-rights.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { CallName } from '../../credentials/rights/call-rights.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 export interface NodeCall<Params, Result> {
   /** The name on the wire. */

@@ -1,5 +1,5 @@
 /** The value of the option catalog: `embedded`, or `etcd://HOST:PORT[,HOST:PORT…][/prefix]`, with `etcds://` for TLS. */
-import { parseAddress } from '../../base/addresses.ts'
+import { parseAddress } from '../../../system/network/addresses.ts'
 
 export const EMBEDDED = 'embedded'
 

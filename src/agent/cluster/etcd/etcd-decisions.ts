@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import { z } from 'zod'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import type { Decided, Decisions } from './decisions.ts'
 import { Gateway } from './gateway.ts'
 import type { GatewayOptions } from './gateway.ts'

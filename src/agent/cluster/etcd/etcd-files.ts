@@ -2,10 +2,10 @@
  * The files with which an agent proves itself to etcd. They are read at each use, so a renewed certificate or password needs no restart.
  */
 import { readFile } from 'node:fs/promises'
-import { readAuthKey } from '../../base/keys/auth-key.ts'
-import { fail } from '../../base/errors.ts'
-import { explainError } from '../../base/errno.ts'
-import { textOf } from '../../base/files/text-file.ts'
+import { readAuthKey } from '../../credentials/keys/auth-key.ts'
+import { fail } from '../../../system/errors.ts'
+import { explainError } from '../../../system/errno.ts'
+import { textOf } from '../../../system/files/text-file.ts'
 
 /** Paths; empty for none. */
 export interface EtcdFiles {

@@ -2,7 +2,7 @@
  * The part of gossip that topics and streams use: keys of the node state that users can neither see nor set, and notices over the broadcast
  * trees. Values are kept as bytes, so an agent without topics or streams never loads their code.
  */
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../../system/listeners.ts'
 import type { StateChange } from './gossip.ts'
 
 /** The prefix of these keys in the node state. */

@@ -3,16 +3,16 @@
  * members, so that they can be read synchronously.
  */
 import type { Worker } from 'node:worker_threads'
-import type { LogFunction } from '../../base/coded-log.ts'
-import { systemClock } from '../../base/time/clock.ts'
-import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
-import { Listeners } from '../../base/listeners.ts'
+import type { LogFunction } from '../../monitoring/coded-log.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../system/errors.ts'
+import { Listeners } from '../../../system/listeners.ts'
 import type { Member, TagsChange } from '../membership/member.ts'
 import { changedTags, tagsProblem } from '../membership/member.ts'
-import type { ArgumentsOf, MethodName, ResultOf } from '../../base/threads/thread-port.ts'
+import type { ArgumentsOf, MethodName, ResultOf } from '../../../system/threads/thread-port.ts'
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import { matches, parseSelector } from '../membership/selector.ts'
-import { pause } from '../../base/waiting.ts'
+import { pause } from '../../../system/waiting.ts'
 import { hasFeature, PROTOCOL } from '../membership/protocol.ts'
 import { isKey } from '../../../core/gossip/codec/keyring.ts'
 import { DEFAULT_BROADCAST_SETTINGS } from '../../../core/gossip/broadcast/broadcast-types.ts'
@@ -20,7 +20,7 @@ import { OWN_PREFIX, type KeyOperation } from '../../../core/gossip/serf/interna
 import { INTERNAL_PREFIX } from '../../../core/gossip/serf/queries.ts'
 import { DEFAULT_SERF_LIMITS } from '../../../core/gossip/serf/serf-types.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
-import { WorkerThread } from '../../base/threads/worker-thread.ts'
+import { WorkerThread } from '../../../system/threads/worker-thread.ts'
 import type { QueryReply } from './events/roll-call.ts'
 import type { GossipNode } from './gossip-node.ts'
 import type {
@@ -58,10 +58,10 @@ import type {
   GossipWorkerOptions,
   JoinOutcome,
 } from './gossip-protocol.ts'
-import { Queues } from '../../base/queues.ts'
-import { Forwarder } from '../../base/threads/forwarder.ts'
+import { Queues } from '../../../system/queues.ts'
+import { Forwarder } from '../../../system/threads/forwarder.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
-import { beyondLimits, type StandingEvent } from '../../base/rights/member-limits.ts'
+import { beyondLimits, type StandingEvent } from '../../credentials/rights/member-limits.ts'
 import type { StandingOutput } from '../../../core/gossip/outbound/outbound-types.ts'
 
 const DECIDED_POLL_MS = 100

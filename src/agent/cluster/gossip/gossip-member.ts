@@ -4,7 +4,7 @@ import type { SerfMember } from '../../../core/gossip/serf/serf-types.ts'
 import { isSeedBy } from '../membership/member.ts'
 import type { Member } from '../membership/member.ts'
 import { splitVersions } from './protocol-versions.ts'
-import { ipText } from '../../base/ip-bytes.ts'
+import { ipText } from '../../../system/network/ip-bytes.ts'
 import type { GossipMember } from './gossip-schemas.ts'
 
 /** A member of the machine, with the time of its last change in ms since 1970. */

@@ -1,5 +1,5 @@
 /** The values that pass between the main thread and gossip's thread. The calls are the public methods of `GossipNode`. */
-import type { LogEntry } from '../../base/coded-log.ts'
+import type { LogEntry } from '../../monitoring/coded-log.ts'
 import type { ProfileName } from '../../../core/gossip/swim/profile.ts'
 import type { ReachEntry } from '../../../core/multicast/reach/reach-types.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'

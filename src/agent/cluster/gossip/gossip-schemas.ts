@@ -1,7 +1,7 @@
 /** The shapes of gossip that the HTTP API shows too. Gossip's thread loads no zod, and imports only the types. */
 import { z } from 'zod'
-import { maybe, milliseconds, optional, text, time } from '../../base/api-fields.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { maybe, milliseconds, optional, text, time } from '../../schemas/api-fields.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 export const protocol = z.int().describe("Polycast's protocol number; 0 for an agent of Serf")
 

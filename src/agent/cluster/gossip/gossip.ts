@@ -6,7 +6,7 @@
  * `gossip-client.ts` connects this interface to that worker.
  */
 import type { KeyObject, X509Certificate } from 'node:crypto'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Selector } from '../membership/selector.ts'
 import type { TagsChange } from '../membership/member.ts'
 import type { Membership } from '../membership/membership.ts'

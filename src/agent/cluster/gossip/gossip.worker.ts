@@ -1,5 +1,5 @@
 /** The entry of gossip's thread. */
-import { serveThread } from '../../base/threads/serve-thread.ts'
+import { serveThread } from '../../../system/threads/serve-thread.ts'
 import { GossipNode } from './gossip-node.ts'
 import type { GossipOwner, GossipWorkerOptions } from './gossip-protocol.ts'
 

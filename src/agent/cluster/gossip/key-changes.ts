@@ -3,7 +3,7 @@ import { decodeSerfMessage, encodeSerfMessage } from '../../../core/gossip/codec
 import { isKey } from '../../../core/gossip/codec/keyring.ts'
 import { KEY_QUERIES } from '../../../core/gossip/serf/internal-queries.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { QueryReply } from './events/roll-call.ts'
 import type { GossipMember, KeyReport } from './gossip-schemas.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { chainId } from '../../base/rights/member-limits.ts'
+import { chainId } from '../../credentials/rights/member-limits.ts'
 import { LimitedLinks } from './link-rights.ts'
 
 const epochOf = (publisher: string, key: string): string => `${chainId(publisher, key)}00000001`

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import type { GossipWorkerEvent } from './gossip-protocol.ts'
 import type { MemberEvent } from './gossip.ts'
 import { BATCH_INTERVAL_MS, BURST_BATCHES, MAX_WAITING_ITEMS, Outbox } from './outbox.ts'

@@ -5,7 +5,7 @@
  * A batch holds all that one input has caused. When members change in a long burst, routine changes wait too, so the burst costs one
  * message and one write a second however many members change. Any other message takes the waiting ones along, which keeps the order.
  */
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { GossipWorkerEvent } from './gossip-protocol.ts'
 import { isPublished } from './published-values.ts'
 

@@ -12,7 +12,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
 import type { Endpoint, MemberRecord, Ping } from '../../../core/gossip/codec/memberlist-messages.ts'
 import { remember } from '../../../core/lib/remember.ts'
-import { ipText } from '../../base/ip-bytes.ts'
+import { ipText } from '../../../system/network/ip-bytes.ts'
 import { hasFeature } from '../membership/protocol.ts'
 import { splitVersions } from './protocol-versions.ts'
 

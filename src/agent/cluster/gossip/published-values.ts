@@ -2,7 +2,7 @@
  * Tracks which version of Polycast each member runs, and until when its certificate is valid. Every agent publishes both in its node state,
  * under keys that users can neither see nor set.
  */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { CHAIN_PREFIX } from './chain-gossip.ts'
 import type { StateChange } from './gossip.ts'
 

@@ -3,10 +3,10 @@
  * base64. It does for them what the snapshot does for members that gossip.
  */
 import { rmSync } from 'node:fs'
-import { noteChecksum, readChecked } from '../../base/files/checked-file.ts'
-import { systemClock } from '../../base/time/clock.ts'
-import { Throttle } from '../../base/time/throttle.ts'
-import { writeAsideSync } from '../../../outputs/disk/write-aside.ts'
+import { noteChecksum, readChecked } from '../../../system/files/checked-file.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { Throttle } from '../../../system/time/throttle.ts'
+import { writeAsideSync } from '../../../system/files/write-aside.ts'
 
 type Records = readonly (readonly [name: string, value: Uint8Array])[]
 

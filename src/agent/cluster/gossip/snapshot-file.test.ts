@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { readSnapshot } from '../../../core/gossip/serf/snapshot.ts'
-import { withEachFlip } from '../../base/testing/rot.ts'
+import { withEachFlip } from '../../../system/testing/rot.ts'
 import { givenIn, isOfCluster, nextGeneration, SnapshotFile } from './snapshot-file.ts'
 
 const MARK = { cluster: 'main', join: ['seed1', 'seed2'] }

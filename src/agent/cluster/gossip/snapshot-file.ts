@@ -8,7 +8,7 @@
  */
 import { closeSync, openSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import { writeAsideSync } from '../../../outputs/disk/write-aside.ts'
+import { writeAsideSync } from '../../../system/files/write-aside.ts'
 
 /** A smaller file is never compacted. */
 const MIN_COMPACT_BYTES = 128 * 1024

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { forEachOf } from '../../../outputs/parallel.ts'
-import { asPolycastError } from '../../base/errors.ts'
-import { onAbort } from '../../base/waiting.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import { onAbort } from '../../../system/waiting.ts'
 import { isLive } from '../calls/member-calls.ts'
 import { isLimited, type Member } from '../membership/member.ts'
 import { isExpected } from '../membership/selector.ts'

@@ -7,7 +7,7 @@
  *     clock      how far its clock is ahead, ms, if that is wrong
  */
 import { z } from 'zod'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { valueOf, type Subject } from '../records/record.ts'
 
 const optional = z.exactOptional

@@ -6,8 +6,8 @@
  * or at the call of the machine itself.
  */
 import { z } from 'zod'
-import { fail } from '../../base/errors.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { fail } from '../../../system/errors.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { isLive } from '../calls/member-calls.ts'
 import { nothing, type TokenShown } from '../calls/call-fields.ts'
 import { nodeCall } from '../calls/node-call.ts'

@@ -6,8 +6,8 @@
 
 import { POLYCAST_TAG } from '../../../core/gossip/polycast-tag.ts'
 import { outboundAddress } from '../../../core/lib/outbound-address.ts'
-import { formatAddress } from '../../base/addresses.ts'
-import type { ErrorBody } from '../../base/errors.ts'
+import { formatAddress } from '../../../system/network/addresses.ts'
+import type { ErrorBody } from '../../../system/errors.ts'
 import { siteOf, zoneOf } from '../../../core/lib/site.ts'
 
 /**

@@ -4,7 +4,7 @@
  * `agent/cluster/gossip` implements it.
  */
 
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Member } from './member.ts'
 
 export type { Member } from './member.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import type { Member } from './member.ts'
 import { isReceiver, matches, namesOf, parseSelector, refuseOperators } from './selector.ts'
 

@@ -8,7 +8,7 @@
  * web members of both zones. The key `name` is the member's name, every other key one of its tags.
  */
 import { allows, type Allowing } from '../../../core/lib/hazards/hazard-table.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Member } from './member.ts'
 
 /** A parsed selector. */

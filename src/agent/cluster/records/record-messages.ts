@@ -4,7 +4,7 @@ import type { Ballot } from '../../../core/lib/ballot.ts'
 import { bytes, nodeName, time, tokenShown } from '../calls/call-fields.ts'
 import { BUCKETS } from './record-store.ts'
 import { nodeCall } from '../calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 /** A call has room for 1 MiB. A page ends after this much, so the longest record still fits behind it. */
 export const PAGE_BYTES: number = 256 * 1024

@@ -7,11 +7,11 @@
  * once its replicas have it. A node without records does nothing, and has no timer.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { isLive } from '../calls/member-calls.ts'
 import type { Calls, ServiceLog } from '../calls/member-calls.ts'
-import type { SteadyTime } from '../../base/time/steady-time.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import type { SteadyTime } from '../../../system/time/steady-time.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { Member } from '../membership/member.ts'
 import type { ReplicaCalls } from './replica-calls.ts'
 import type { Replicas } from './replicas.ts'
@@ -23,7 +23,7 @@ import { addSums, bucketOf, BUCKETS } from './record-store.ts'
 import type { RecordStore } from './record-store.ts'
 import type { HeldRecord } from './record.ts'
 import type { Backoff } from '../../../core/lib/backoff.ts'
-import { retryDelayMs } from '../../base/retry.ts'
+import { retryDelayMs } from '../../../system/retry.ts'
 
 interface Parts {
   readonly calls: Calls

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { Random } from '../../../core/lib/random.ts'
-import { gate, pass, until } from '../../base/testing/test-time.ts'
+import { gate, pass, until } from '../../../system/testing/test-time.ts'
 import { valueOf } from './record.ts'
 import type { Records, Written } from './records.ts'
 import { RecordBed } from './testing/record-bed.ts'

@@ -9,11 +9,11 @@
 import { setMaxListeners } from 'node:events'
 import { compareBallots } from '../../../core/lib/ballot.ts'
 import type { Ballot } from '../../../core/lib/ballot.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { TokenShown } from '../calls/call-fields.ts'
 import type { Calls, ServiceLog } from '../calls/member-calls.ts'
-import type { SteadyTime } from '../../base/time/steady-time.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
+import type { SteadyTime } from '../../../system/time/steady-time.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import { ReplicaCalls } from './replica-calls.ts'
 import { Replicas } from './replicas.ts'
@@ -26,7 +26,7 @@ import { serveRecords, type Narrowing } from './record-server.ts'
 import { RecordStore } from './record-store.ts'
 import { ballotOf, highestStamp, isNewer, stampAfter, valueOf } from './record.ts'
 import type { HeldRecord, Subject } from './record.ts'
-import { Listeners } from '../../base/listeners.ts'
+import { Listeners } from '../../../system/listeners.ts'
 
 export interface RecordsParts {
   readonly calls: Calls

@@ -1,7 +1,7 @@
 /** Calls to the replicas of records. In a secured cluster nothing is told to a member that only calls itself a seed. */
 import type { Calls } from '../calls/member-calls.ts'
-import type { SteadyTime } from '../../base/time/steady-time.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import type { SteadyTime } from '../../../system/time/steady-time.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import type { Replicas } from './replicas.ts'
 import { RECORDS_READ } from './record-messages.ts'
 import type { ReadParams } from './record-messages.ts'

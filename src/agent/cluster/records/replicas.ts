@@ -6,7 +6,7 @@
  * stand-ins. A secured cluster has no stand-ins: records hold tickets and the hashes of tokens, and a member may be captured.
  */
 import { isLive, type Calls } from '../calls/member-calls.ts'
-import { rendezvousOrder } from '../../base/rendezvous.ts'
+import { rendezvousOrder } from '../membership/rendezvous.ts'
 import type { Member } from '../membership/member.ts'
 import { isExpected } from '../membership/selector.ts'
 import { bucketOf } from './record-store.ts'

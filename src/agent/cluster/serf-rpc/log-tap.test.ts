@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createLogger, roomLogger } from '../../base/monitoring/log.ts'
+import { createLogger, roomLogger } from '../../monitoring/log.ts'
 import { LogRing, serfLevel } from './log-tap.ts'
 
 const now = (): Date => new Date(2026, 10, 22, 9, 7, 50)

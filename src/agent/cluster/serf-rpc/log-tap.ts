@@ -4,8 +4,8 @@
  * A ring keeps the last lines, so that a new listener sees recent history. It only gets the lines that the agent logs, so a listener cannot
  * go below the option log-level.
  */
-import { Listeners } from '../../base/listeners.ts'
-import { localClockAt } from '../../base/time/local-time.ts'
+import { Listeners } from '../../../system/listeners.ts'
+import { localClockAt } from '../../../system/time/local-time.ts'
 
 /** Serf's levels, from the least to the most severe. */
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERR'] as const

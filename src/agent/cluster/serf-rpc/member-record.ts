@@ -1,5 +1,5 @@
 /** Converts a member to the form that Serf's RPC sends. */
-import { ipBytes } from '../../base/ip-bytes.ts'
+import { ipBytes } from '../../../system/network/ip-bytes.ts'
 import type { MemberRecord } from './rpc-messages.ts'
 import type { GossipMember } from '../gossip/gossip-schemas.ts'
 

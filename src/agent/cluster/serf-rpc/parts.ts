@@ -1,6 +1,6 @@
 /** The dependencies and counters that the parts of the RPC server share. */
-import type { CodedLog } from '../../base/coded-log.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Gossip } from '../gossip/gossip.ts'
 import type { LogRing } from './log-tap.ts'
 

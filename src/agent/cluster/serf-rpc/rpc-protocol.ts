@@ -7,7 +7,7 @@
 import type { Kind } from '../../../core/gossip/codec/msgpack-kinds.ts'
 import { MsgpackReader, MsgpackWriter } from '../../../core/gossip/codec/msgpack.ts'
 import { wireError, type WireError } from '../../../core/wire/wire-error.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import { RESPONSE_HEADER } from './rpc-messages.ts'
 
 /** Error texts, worded exactly as Serf's clients expect them. */

@@ -7,16 +7,16 @@
 import { once } from 'node:events'
 import { lookup } from 'node:dns/promises'
 import { createServer, isIP, type AddressInfo } from 'node:net'
-import { formatAddress, isLoopback } from '../../base/addresses.ts'
-import { fail } from '../../base/errors.ts'
-import { fromErrno } from '../../base/errno.ts'
-import { hasOwnRights } from '../../base/serving/peer-user.ts'
-import { systemClock, type Clock } from '../../base/time/clock.ts'
+import { formatAddress, isLoopback } from '../../../system/network/addresses.ts'
+import { fail } from '../../../system/errors.ts'
+import { fromErrno } from '../../../system/errno.ts'
+import { hasOwnRights } from '../../../system/serving/peer-user.ts'
+import { systemClock, type Clock } from '../../../system/time/clock.ts'
 import type { Gossip } from '../gossip/gossip.ts'
 import { Connection } from './connection.ts'
 import type { LogRing } from './log-tap.ts'
 import { newCounters, type RpcCounters } from './parts.ts'
-import type { CodedLog } from '../../base/coded-log.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
 
 /** The most simultaneous clients. Further connections are closed at once. */
 export const MAX_CLIENTS = 64

@@ -5,7 +5,7 @@
  * monitors and queries send nothing until `begin` is called, so the response to the opening request always comes first.
  */
 import { setImmediate } from 'node:timers/promises'
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { IncomingQuery, MemberEvent, QueryOptions } from '../gossip/gossip.ts'
 import type { EventFilter, EventType } from './stream-filter.ts'
 import { serfLevel } from './log-tap.ts'

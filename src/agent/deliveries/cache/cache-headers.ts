@@ -1,7 +1,7 @@
 /** The headers that the cache passes between its clients and upstreams (RFC 9110 §7.6.1), and those that restrict sharing (RFC 9111). */
 import { validateHeaderName, validateHeaderValue, type IncomingHttpHeaders } from 'node:http'
 import { rangeOf } from '../../transfer/sources/http-identity.ts'
-import { SOURCE_MARK } from '../../base/rights/source-mark.ts'
+import { SOURCE_MARK } from '../../../system/serving/source-mark.ts'
 
 export type RequestHeaders = Readonly<Record<string, string>>
 export type AnswerHeaders = Record<string, string | string[]>

@@ -7,8 +7,8 @@
  *
  * A link names its index because lock files carry it to other nodes. These can then check it without having seen the index.
  */
-import { isLoopbackHost } from '../../base/serving/guard.ts'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { isLoopbackHost } from '../../../system/serving/guard.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import { decodePercent, portOf, showUrl } from '../../transfer/sources/location.ts'
 import { hasToken, type Upstream } from './upstream.ts'
 

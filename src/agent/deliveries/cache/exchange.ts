@@ -1,7 +1,7 @@
 /** One request to the cache with its response. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Budget } from '../../base/memory/memory-budget.ts'
-import { Reservation } from '../../base/memory/reservation.ts'
+import type { Budget } from '../../../system/memory/memory-budget.ts'
+import { Reservation } from '../../../system/memory/reservation.ts'
 import type { RequestHeaders } from './cache-headers.ts'
 import type { CacheTarget } from './cache-target.ts'
 

@@ -6,7 +6,7 @@
  * because servers make ETags of date and length, and a new build may keep both. If the date is recognisably fixed, the file is not shared.
  */
 import { hash } from 'node:crypto'
-import { slowHash } from '../../base/keys/slow-hash.ts'
+import { slowHash } from '../../credentials/keys/slow-hash.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import { versionName } from '../contents/digest.ts'
 import { unsignedUrl } from '../contents/source-key.ts'

@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto'
 import { remember } from '../../../core/lib/remember.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { answeredHeaders, credentialsOf } from './cache-headers.ts'
 import { pathFor } from './cache-target.ts'
 import type { Asking, Exchange } from './exchange.ts'

@@ -5,8 +5,8 @@
  * other link its index is read again.
  */
 import { parseJson } from '../../../core/lib/unknown-values.ts'
-import { fail } from '../../base/errors.ts'
-import { affordable } from '../../base/process-limits.ts'
+import { fail } from '../../../system/errors.ts'
+import { affordable } from '../../../system/memory/process-limits.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import { decodePercent, mediaTypeFrom, showUrl } from '../../transfer/sources/location.ts'
 import { isPassing } from '../../transfer/sources/network-failure.ts'

@@ -4,8 +4,8 @@
  * The cache's own requests can fail where the client's would not: a server may break on ranges, or the file may change between two of
  * them. So after any such failure before the first byte, the client's own request is sent.
  */
-import { asPolycastError } from '../../base/errors.ts'
-import { parseRanges } from '../../base/serving/range-header.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import { parseRanges } from '../../../system/serving/range-header.ts'
 import { forbidsStoring, forFirstBytes, isWholeRange, without, type RequestHeaders } from './cache-headers.ts'
 import type { Reading } from './exchange.ts'
 import { MAX_SMALL_BYTES, type FileNaming } from './file-naming.ts'

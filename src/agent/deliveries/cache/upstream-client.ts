@@ -4,9 +4,9 @@
  */
 import { randomBytes } from 'node:crypto'
 import type { IncomingHttpHeaders } from 'node:http'
-import { fail } from '../../base/errors.ts'
-import type { Clock } from '../../base/time/clock.ts'
-import { onAbort, within } from '../../base/waiting.ts'
+import { fail } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { onAbort, within } from '../../../system/waiting.ts'
 import type { Connections } from '../../transfer/sources/connections.ts'
 import { getOnce, locationOf, redirected, type HttpAnswer } from '../../transfer/sources/http-request.ts'
 import { clientFor, connectionOptions, openConnections, withDefaults, type HttpSourceOptions } from '../../transfer/sources/http-source.ts'

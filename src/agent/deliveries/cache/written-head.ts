@@ -1,6 +1,6 @@
 /** An upstream's answer without its body, as members tell each other of it and keep it on disk. */
 import { z } from 'zod'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { bytes } from '../../cluster/calls/call-fields.ts'
 import { answeredHeaders } from './cache-headers.ts'
 import { fileHeaders } from './hub.ts'

@@ -1,9 +1,9 @@
 /** The shapes of the HTTP API for names, pinned copies, export and import. Clients import only the types. */
 import { z } from 'zod'
-import { answer, request } from '../../base/named-objects.ts'
+import { answer, request } from '../../schemas/named-objects.ts'
 import type { Copies } from '../contents/content-pins.ts'
-import type { Inferred } from '../../base/inferred.ts'
-import { optional, text } from '../../base/api-fields.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
+import { optional, text } from '../../schemas/api-fields.ts'
 
 const MAX_COPIES = 100
 

@@ -1,6 +1,6 @@
 /** The parts of a node that the catalog's names, export and import need, and the checks that they share. */
-import type { Clock } from '../../base/time/clock.ts'
-import { fail } from '../../base/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { fail } from '../../../system/errors.ts'
 import type { TokenShown } from '../../cluster/calls/call-fields.ts'
 import type { Decisions } from '../../cluster/etcd/decisions.ts'
 import { COPIES } from '../../cluster/records/replicas.ts'

@@ -6,7 +6,7 @@
 import { z } from 'zod'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import { bytes, hex, nodeName } from '../../cluster/calls/call-fields.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Decided, Decisions } from '../../cluster/etcd/decisions.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'
 import { contentOf, nameRecord } from './name-record.ts'

@@ -1,5 +1,5 @@
 /** Gathers the catalog of the whole cluster, as the lines of a file. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'
 import type { ExportEnd } from './catalog-api.ts'
 import { listWhole, mustBeSeed } from './catalog-parts.ts'

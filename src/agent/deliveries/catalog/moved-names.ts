@@ -1,6 +1,6 @@
 /** Moved names: a name such as `app:latest` stands for a content id. They lie in records, or in etcd. docs/operating/sources.md. */
 import { isContentId } from '../contents/source-name.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { TokenShown } from '../../cluster/calls/call-fields.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'
 import type { NameChange, NameInfo, NameOrder } from './catalog-api.ts'

@@ -5,7 +5,7 @@
  * different replicas, so only the side with more than half of the seeds counts.
  */
 import { hash } from 'node:crypto'
-import { Queues } from '../../base/queues.ts'
+import { Queues } from '../../../system/queues.ts'
 import { isLive, type Calls } from '../../cluster/calls/member-calls.ts'
 import { holdingLock } from '../orders/failover/id-locks.ts'
 import type { CatalogParts } from './catalog-parts.ts'

@@ -1,5 +1,5 @@
 /** A name as a record: the subject is `name/NAME`, and its one record holds the content id. A removed name leaves a removed record. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { VersionedRecord } from '../../cluster/records/record.ts'
 

@@ -7,12 +7,12 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
-import { isLoopback } from '../../base/addresses.ts'
-import { beyondLimits } from '../../base/rights/member-limits.ts'
-import { within } from '../../base/waiting.ts'
-import { isConnectionRefused } from '../../base/errno.ts'
+import { isLoopback } from '../../../system/network/addresses.ts'
+import { beyondLimits } from '../../credentials/rights/member-limits.ts'
+import { within } from '../../../system/waiting.ts'
+import { isConnectionRefused } from '../../../system/errno.ts'
 import type { Caller, Ticket } from '../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, fail, isPolycastError } from '../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../system/errors.ts'
 import type { Callee } from '../../cluster/calls/member-calls.ts'
 import { isLimited, type Member } from '../../cluster/membership/member.ts'
 import type { Node } from '../../cluster/node/node.ts'

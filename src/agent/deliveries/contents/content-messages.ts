@@ -7,7 +7,7 @@
 import { z } from 'zod'
 import { bytes, hex, nodeName, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const idText = z.string().regex(/^[0-9a-f]{8,64}$/)
 

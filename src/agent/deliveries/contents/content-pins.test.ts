@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Bed } from '../orders/testing/test-bed.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { contentOn, NEVER } from '../catalog/testing/catalog-bed.ts'
 
 test('replicas fetch and pin a content, and one that fails is replaced', async (t) => {

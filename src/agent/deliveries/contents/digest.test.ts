@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import test from 'node:test'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import { digestOfBytes, parseDigest } from './digest.ts'
 
 test('digests of bytes that come in several reads', async () => {

@@ -1,7 +1,7 @@
 /** A user's `--digest`: a hash of a content's bytes. It differs from the content id, which is the hash of the manifest. */
 import { createHash } from 'node:crypto'
-import { Blake3Hasher } from '../../base/blake-hash.ts'
-import { fail } from '../../base/errors.ts'
+import { Blake3Hasher } from '../../../system/native/blake-hash.ts'
+import { fail } from '../../../system/errors.ts'
 import { discardRead } from '../../transfer/data-plane/buffers/discard.ts'
 
 /** A parsed digest. */

@@ -1,6 +1,6 @@
 /** Lists the sources that have many objects, by the lister of their kind. It remembers what each listing has left out. */
-import { fail } from '../../base/errors.ts'
-import { Queues } from '../../base/queues.ts'
+import { fail } from '../../../system/errors.ts'
+import { Queues } from '../../../system/queues.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import type { UrlInput } from '../../transfer/data-plane/data-plane.ts'
 import type { Lister, ListerHost } from '../../transfer/sources/kinds/listed-source.ts'

@@ -4,10 +4,10 @@
  * A file that changed again within one tick of the file system's clock would look the same. So a stamp counts only if it is still the same
  * after the file was read, and the last change is at least one tick old by then.
  */
-import { errnoOf } from '../../base/errno.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { errnoOf } from '../../../system/errno.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
 import { COARSE_TICK_MS, TICK_MS } from '../../transfer/sources/source-file.ts'
-import { pooled } from '../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../system/mounts/pool-calls.ts'
 
 /** The stamp of a regular file, and the time of its last change. */
 export interface PathStamp {

@@ -1,5 +1,5 @@
 /** A content's bytes in order, piece by piece. */
-import { affordable } from '../../base/process-limits.ts'
+import { affordable } from '../../../system/memory/process-limits.ts'
 import type { DataPlane } from '../../transfer/data-plane/data-plane.ts'
 import { discardRead } from '../../transfer/data-plane/buffers/discard.ts'
 

@@ -6,9 +6,9 @@
  * The transfer alone is a poor judge: it waits long for a lost provider, and stalls too early when a provider's source pauses. So the
  * provider itself is asked.
  */
-import { damageIn, fail, isPolycastError, withDamage } from '../../base/errors.ts'
-import { retryDelayMs } from '../../base/retry.ts'
-import { pause } from '../../base/waiting.ts'
+import { damageIn, fail, isPolycastError, withDamage } from '../../../system/errors.ts'
+import { retryDelayMs } from '../../../system/retry.ts'
+import { pause } from '../../../system/waiting.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import type { Node } from '../../cluster/node/node.ts'

@@ -1,6 +1,6 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
 import { allows } from '../../../core/lib/hazards/hazard-table.ts'
-import { fail, withDamage } from '../../base/errors.ts'
+import { fail, withDamage } from '../../../system/errors.ts'
 import { refuseOpenFile } from '../../transfer/sources/open-sources.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { openedHere, renamed, type Opened, type ContentLocator, type SignUrl } from './content-locator.ts'

@@ -5,7 +5,7 @@
  * by name once a second, and learns how many they are. A machine that is idle, or gets no answer, assumes that all of them use the line.
  */
 import { z } from 'zod'
-import { pause } from '../../base/waiting.ts'
+import { pause } from '../../../system/waiting.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import { siteOfMember, type Member } from '../../cluster/membership/member.ts'
 import type { Node } from '../../cluster/node/node.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
 

@@ -1,7 +1,7 @@
 /** Parses the source that a user names: a content id, a URL, or (for sending) a path. */
 import { isAbsolute, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { HubAccess } from '../../transfer/sources/hub/hub-access.ts'
 import type { S3Access } from '../../transfer/sources/s3/access.ts'
 import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'

@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, serialiseError } from '../../base/errors.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
 import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, failsWith, KIB, receiptOf } from './testing/test-bed.ts'
-import { pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 const MINUTE = 60_000
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { Bed, failsWith, KIB, receiptOf } from './testing/test-bed.ts'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 const MINUTE = 60_000
 const YEARS = 20 * 365 * 24 * 60 * MINUTE

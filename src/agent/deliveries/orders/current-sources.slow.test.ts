@@ -4,10 +4,10 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import { idOf } from '../contents/testing/fake-content.ts'
 import { Bed, failsWith, KIB, URL_A } from './testing/test-bed.ts'
-import { passUntil, turns, until } from '../../base/testing/test-time.ts'
+import { passUntil, turns, until } from '../../../system/testing/test-time.ts'
 
 const DOWN = fail('source-failed', { url: URL_A, reason: 'connection refused (ECONNREFUSED) (6 tries)' })
 

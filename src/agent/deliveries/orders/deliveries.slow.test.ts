@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto'
 import { mkdir, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { SendOrder } from './order-requests.ts'
 import type { DeliveryEvent } from './delivery-info.ts'
 import { idOf, PIECE_BYTES } from '../contents/testing/fake-content.ts'
 import { Bed, failsWith, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 test('a file that only the sender has comes to all others, with a receipt from each', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])

@@ -3,7 +3,7 @@
  * Only the API loads the schemas. All other code imports the types.
  */
 import { z } from 'zod'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { byteCount as bytes, errorBody, milliseconds, priority } from '../../cluster/calls/call-fields.ts'
 import { deliveryMember, memberState, receipt, windowAt } from './receipt-fields.ts'
 import { yielding, yieldingMembers } from './yielding-fields.ts'

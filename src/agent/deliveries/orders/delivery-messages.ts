@@ -27,7 +27,7 @@ import { steps } from './rolling/steps.ts'
 import { readingNeeds } from './order-needs.ts'
 import { yielding } from './yielding-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 export const deliveryId = z.string().min(1).max(128)
 const path = z.string().max(4096)

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
 import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
-import { filesIdle, passUntil, until } from '../../base/testing/test-time.ts'
+import { filesIdle, passUntil, until } from '../../../system/testing/test-time.ts'
 
 /** n2 has the first version, n3 a part of it; then the file has another one, and its sender starts anew without the first. */
 async function editWhileSent(bed: Bed): Promise<{ old: Buffer; edited: Buffer; again: () => Promise<Delivery> }> {

@@ -13,7 +13,7 @@ import type { CallOptions, TransferProgress } from '../../transfer/data-plane/da
 import type { CancelParams, CancelResult, OfferParams, ReceiptParams, ReceiverStateResult } from './delivery-messages.ts'
 import type { SourceName } from '../contents/source-name.ts'
 import type { SentImage, Steps } from './rolling/steps.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const text = z.string().max(4096)
 

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import test from 'node:test'
 import type { Delivery } from './sending/sent-deliveries.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 const MINUTE = 60_000
 const YEARS = 20 * 365 * 24 * 60 * MINUTE

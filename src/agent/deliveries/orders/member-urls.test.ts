@@ -1,8 +1,8 @@
 /** A seed reads no internal address for a member without a token. The member reads such a URL itself. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { identityOf } from '../../base/certificates/peer-check.ts'
-import { fail } from '../../base/errors.ts'
+import { identityOf } from '../../credentials/certificates/peer-check.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { readAccessToken } from '../../security/access/access-token.ts'
 import { OrderGuard } from '../../security/access/order-guard.ts'

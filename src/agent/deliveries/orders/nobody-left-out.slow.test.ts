@@ -9,7 +9,7 @@ import { lastEventOf } from './receivers.ts'
 import type { Delivery } from './sending/sent-deliveries.ts'
 import { secured, WEB_AND_DB } from './testing/secured-bed.ts'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
-import { gate, pass, passUntil } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil } from '../../../system/testing/test-time.ts'
 
 test("a member that was already down when the order was given gets a receipt at once, whatever the order's timeout", async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])

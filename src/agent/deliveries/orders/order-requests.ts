@@ -7,7 +7,7 @@ import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { HAZARD_CODES } from '../../../core/lib/hazards/hazard-table.ts'
 import { priority } from '../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { placingFields } from './delivery-messages.ts'
 import { stepWishes } from './rolling/steps.ts'
 

@@ -5,7 +5,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { Bed, failsWith, KIB } from './testing/test-bed.ts'
-import { pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 const never = new AbortController().signal
 

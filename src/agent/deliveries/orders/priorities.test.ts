@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'
-import { passUntil } from '../../base/testing/test-time.ts'
+import { passUntil } from '../../../system/testing/test-time.ts'
 import { Bed, KIB, URL_A } from './testing/test-bed.ts'
 
 /** No transfer of this cluster ever ends. */

@@ -4,13 +4,13 @@ import { randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail, serialiseError } from '../../base/errors.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
 import { orCancelled } from '../contents/content-fetcher.ts'
 import { DELIVERY_PROGRESS } from './delivery-messages.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { Bed, failsWith, KIB, openTestNode, URL_A } from './testing/test-bed.ts'
-import { gate, until } from '../../base/testing/test-time.ts'
-import { systemUptime } from '../../base/time/steady-time.ts'
+import { gate, until } from '../../../system/testing/test-time.ts'
+import { systemUptime } from '../../../system/time/steady-time.ts'
 
 const SILENT = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined }
 

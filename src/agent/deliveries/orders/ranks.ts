@@ -5,8 +5,8 @@
  * next order ranks higher at any node. The receivers matter if the replicas are down or new: they know the ranks that they have written.
  */
 import { OrderClock, rankAfter } from '../../../core/delivery/order-clock.ts'
-import { asPolycastError } from '../../base/errors.ts'
-import { within } from '../../base/waiting.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import { within } from '../../../system/waiting.ts'
 import type { Node } from '../../cluster/node/node.ts'
 import { ORDERS_TIME } from './delivery-messages.ts'
 import type { TimeParams } from './delivery-messages.ts'

@@ -1,7 +1,7 @@
 /** A receipt and its parts. Calls between members, the ledger and the answers of the HTTP API all have them in this shape. */
 import { z } from 'zod'
 import { NO_DIFFERENCE } from '../../../core/lib/difference-terms.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { byteCount, bytes, errorBody, hex, milliseconds, nodeName, time, unlisted } from '../../cluster/calls/call-fields.ts'
 import { hookResult } from '../releases/hook-result.ts'
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { Bed, KIB } from './testing/test-bed.ts'
-import { pass, passUntil } from '../../base/testing/test-time.ts'
+import { pass, passUntil } from '../../../system/testing/test-time.ts'
 
 const MINUTE = 60_000
 

@@ -4,10 +4,10 @@ import { readFileSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { idOf } from '../contents/testing/fake-content.ts'
 import { Bed, KIB, receiptOf, URL_A } from './testing/test-bed.ts'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 test('a receiver that is killed and started again goes on and sends its receipt', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2'])

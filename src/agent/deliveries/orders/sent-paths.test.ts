@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { open } from 'node:fs/promises'
 import test from 'node:test'
 import type { DataPlane, PublishedContent, PublishInput } from '../../transfer/data-plane/data-plane.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { FakeNode } from '../contents/testing/fake-node.ts'
 import { Bed, failsWith, receiptOf } from './testing/test-bed.ts'
-import { passUntil, until } from '../../base/testing/test-time.ts'
+import { passUntil, until } from '../../../system/testing/test-time.ts'
 
 const LINUX = { skip: process.platform !== 'linux' }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 import type { Delivery } from './sending/sent-deliveries.ts'
 import { ReleaseBed } from './testing/release-bed.ts'
 import { Bed, KIB, URL_A } from './testing/test-bed.ts'

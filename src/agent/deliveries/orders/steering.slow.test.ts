@@ -1,7 +1,7 @@
 /** In a secured cluster, nobody ends or undoes an order with more rights than their own. */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
-import { gate, passUntil } from '../../base/testing/test-time.ts'
+import { gate, passUntil } from '../../../system/testing/test-time.ts'
 import type { OrderSigner } from '../../security/access/api-access.ts'
 import type { DeliveryInfo } from './delivery-info.ts'
 import { secured, WEB_AND_DB } from './testing/secured-bed.ts'

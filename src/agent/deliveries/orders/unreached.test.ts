@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { Bed, KIB, receiptOf } from './testing/test-bed.ts'
-import { gate, pass, passUntil, until } from '../../base/testing/test-time.ts'
+import { gate, pass, passUntil, until } from '../../../system/testing/test-time.ts'
 
 test('a live member whose port does not answer is named, and holds nobody up', async (t) => {
   const bed = await Bed.open(t, ['n1', 'n2', 'n3'])

@@ -1,7 +1,7 @@
 /** The reasons why members hold a transfer back, as calls and the HTTP API have them. */
 import { z } from 'zod'
 import { YIELD_CAUSES } from '../../../core/lib/priority.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { bytes, nodeName } from '../../cluster/calls/call-fields.ts'
 
 export const yielding = z.object({

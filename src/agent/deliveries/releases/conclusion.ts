@@ -1,9 +1,9 @@
 /** Says how a switch has ended, after a look at the link `current` and at the files behind it (docs/specs/18-releases.md). */
-import { isWithin } from '../../../outputs/disk/directory.ts'
-import { realPath } from '../../../outputs/native-path.ts'
+import { isWithin } from '../../../system/files/directory.ts'
+import { realPath } from '../../../system/files/native-path.ts'
 import { CURRENT } from '../../../outputs/release-links.ts'
-import type { PolycastError } from '../../base/errors.ts'
-import { fail } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { damaged, isAsItRan, lostIn, noteAltered, stateOf } from './folder-state.ts'
 import type { Switch } from './history.ts'
 import type { HookResult } from './hook-result.ts'

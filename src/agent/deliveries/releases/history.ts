@@ -4,8 +4,8 @@
  */
 import { parseJson } from '../../../core/lib/unknown-values.ts'
 import type { PlacedFiles } from '../../../outputs/placing.ts'
-import { lazySchema } from '../../base/lazy-schema.ts'
-import type { LazySchema } from '../../base/lazy-schema.ts'
+import { lazySchema } from '../../schemas/lazy-schema.ts'
+import type { LazySchema } from '../../schemas/lazy-schema.ts'
 import type { HookResult } from './hook-result.ts'
 
 /** A folder below `releases` that the agent made, or is about to make. */

@@ -2,7 +2,7 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
-import { pooled } from '../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../system/mounts/pool-calls.ts'
 
 /** Quoted text, a separator of commands, or a word. */
 const TOKEN = /(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|[^\s;&|()<>'"\\])+|[;&|()\n]/gs

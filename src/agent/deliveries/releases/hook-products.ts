@@ -5,7 +5,7 @@
  */
 import { hash } from 'node:crypto'
 import { pathToBytes } from '../../../core/lib/path-bytes.ts'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import type { Layout } from './release-layout.ts'
 
 /** The hex digits of a hash that a number holds exactly. */

@@ -4,8 +4,8 @@
  * since no user could then replace another's link or history.
  */
 import type * as fs from 'node:fs'
-import type { NativePath } from '../../../outputs/native-path.ts'
-import { pooled } from '../../../outputs/mounts/pool-calls.ts'
+import type { NativePath } from '../../../system/files/native-path.ts'
+import { pooled } from '../../../system/mounts/pool-calls.ts'
 
 const SET_GID_AND_WRITE = 0o2020
 const STICKY_OR_OPEN = 0o1002

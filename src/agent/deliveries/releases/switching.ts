@@ -4,12 +4,12 @@
  *
  * After a crash the history and the link together say which step comes next.
  */
-import type { Directory } from '../../../outputs/disk/directory.ts'
+import type { Directory } from '../../../system/files/directory.ts'
 import { isGuarded, openTrusted } from '../../../outputs/disk/planted.ts'
-import { OutputFailure } from '../../../outputs/failures.ts'
+import { OutputFailure } from '../../../system/failures.ts'
 import { LockLost } from '../../../outputs/locks/destination-lock.ts'
-import { explainError } from '../../base/errno.ts'
-import { wordedFailure } from '../../base/output-failure.ts'
+import { explainError } from '../../../system/errno.ts'
+import { wordedFailure } from '../../../system/output-failure.ts'
 import { addSwitch, markUndone, unfinishedOf, unstage, type Folder } from './history.ts'
 import type { Switch } from './history.ts'
 import type { HookCall } from './hooks.ts'

@@ -1,5 +1,5 @@
 /** Removes the releases that are not needed any more (docs/specs/18-releases.md). Only folders that the history names are removed. */
-import { explainError } from '../../base/errno.ts'
+import { explainError } from '../../../system/errno.ts'
 import { keepOf, standingOf } from './history.ts'
 import type { Folder } from './history.ts'
 import { rescueFiles } from './release-rescue.ts'

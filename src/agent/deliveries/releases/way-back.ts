@@ -1,5 +1,5 @@
 /** Finds the release before a delivery in a member's own history, for an undo whose coordinator knows no target. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { damageOf, isAsItRan, restorePrograms, stateOf } from './folder-state.ts'
 import { standingOf } from './history.ts'
 import type { Switch } from './history.ts'

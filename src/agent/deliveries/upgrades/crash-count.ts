@@ -5,7 +5,7 @@
  * No function here rejects: the worst result of a lost note is one start too many, and the store reports a disk that cannot be written.
  */
 import { dirname } from 'node:path'
-import { readSystemFile } from '../../base/process-limits.ts'
+import { readSystemFile } from '../../../system/memory/process-limits.ts'
 import { isRunning, ProgramFolder, type ProgramState } from './program-folder.ts'
 
 type Unproven = NonNullable<ProgramState['unproven']>

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { isOlder } from './versions.ts'
-import { explainError } from '../../base/errno.ts'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { explainError } from '../../../system/errno.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import { isRunning, ProgramFolder, type Program, type Trial } from './program-folder.ts'
 import { upgradeObstacle } from './program-owner.ts'
 

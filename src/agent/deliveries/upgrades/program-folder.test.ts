@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { flipBit } from '../../base/testing/rot.ts'
+import { flipBit } from '../../../system/testing/rot.ts'
 import { ProgramFolder } from './program-folder.ts'
 
 test('a damaged executable is noticed, and a damaged state names no program', async (t) => {

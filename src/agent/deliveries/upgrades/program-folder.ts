@@ -13,8 +13,8 @@ import { createReadStream, existsSync, realpathSync } from 'node:fs'
 import { mkdir, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseJson } from '../../../core/lib/unknown-values.ts'
-import { rethrow } from '../../base/errno.ts'
-import { noteChecksum, readChecked } from '../../base/files/checked-file.ts'
+import { rethrow } from '../../../system/errno.ts'
+import { noteChecksum, readChecked } from '../../../system/files/checked-file.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
 
 export interface Program {

@@ -1,5 +1,5 @@
 /** The errors with which an archive is refused. */
-import { fail, type ErrorParams, type PolycastError } from '../../base/errors.ts'
+import { fail, type ErrorParams, type PolycastError } from '../../../system/errors.ts'
 
 const MAX_SHOWN_CHARACTERS = 200
 

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { mkdir, mkdtemp, open, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errnoOf, fromErrno, rethrow } from '../../base/errno.ts'
+import { errnoOf, fromErrno, rethrow } from '../../../system/errno.ts'
 import { invalid, shown } from './archive-faults.ts'
 import { compressionOf, isWindowTooLarge, SIGNATURE_BYTES, unpacked, type Compression } from './compressions.ts'
 

@@ -1,5 +1,5 @@
 /** Chooses the entries of an archive that are sent. Tools list signatures beside an image, and a layout may hold many versions. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { isArtifact, readManifest } from '../distribution/oci-manifest.ts'
 import { shown } from './archive-faults.ts'
 import type { Listed } from './listed-images.ts'

@@ -1,7 +1,7 @@
 /** Tells the compression of an archive or a layer by its first bytes, and unpacks layers. */
 import { pipeline } from 'node:stream'
 import { constants, createZstdDecompress } from 'node:zlib'
-import { gunzipped } from '../../base/tar/tar-gzip.ts'
+import { gunzipped } from '../../../system/tar/tar-gzip.ts'
 
 /** The first bytes of each format in hexadecimal, by the program that unpacks it. */
 const SIGNATURES = { gzip: '1f8b08', zstd: '28b52ffd', xz: 'fd377a585a00', bzip2: '425a68', lz4: '04224d18' } as const

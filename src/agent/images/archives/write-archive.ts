@@ -1,6 +1,6 @@
 /** Writes images as a tar that engines load. Manifests, configs and layers keep their bytes, so the images keep their ids. */
-import { fail } from '../../base/errors.ts'
-import { fileOf, packTar, type ArchivedFile } from '../../base/tar/tar-gzip.ts'
+import { fail } from '../../../system/errors.ts'
+import { fileOf, packTar, type ArchivedFile } from '../../../system/tar/tar-gzip.ts'
 import { digestOf, readManifest } from '../distribution/oci-manifest.ts'
 import { CONTAINERD_NAME, OCI_INDEX, OCI_NAME } from './image-set.ts'
 

@@ -2,9 +2,9 @@
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import { allow } from '../../deliveries/orders/order-requests.ts'
-import { optional, text } from '../../base/api-fields.ts'
-import { answer, request } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { optional, text } from '../../schemas/api-fields.ts'
+import { answer, request } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { errorBody } from '../../cluster/calls/call-fields.ts'
 
 export const IMAGE_ACTIONS = ['remove', 'pin', 'unpin'] as const

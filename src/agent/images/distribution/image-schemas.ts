@@ -1,8 +1,8 @@
 /** The images of a node as the HTTP API shows them. Clients import only the types. */
 import { z } from 'zod'
-import { answer } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
-import { milliseconds, optional, text, time } from '../../base/api-fields.ts'
+import { answer } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
+import { milliseconds, optional, text, time } from '../../schemas/api-fields.ts'
 
 const bytes = z.int().min(0)
 

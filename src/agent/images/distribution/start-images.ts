@@ -6,11 +6,11 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { MIRROR_PORT, PRIVILEGED_MIRROR_PORT, TUNNEL_REFUSAL } from '../../../core/lib/mirror/mirror-ports.ts'
-import { formatAddress, isLoopback, parseListenAddress } from '../../base/addresses.ts'
+import { formatAddress, isLoopback, parseListenAddress } from '../../../system/network/addresses.ts'
 import { parseSelector } from '../../cluster/membership/selector.ts'
-import { asPolycastError } from '../../base/errors.ts'
-import { errnoOf, explainError } from '../../base/errno.ts'
-import { closeGently, listen } from '../../base/serving/listen.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import { errnoOf, explainError } from '../../../system/errno.ts'
+import { closeGently, listen } from '../../../system/serving/listen.ts'
 import type { Images, ImagesOptions } from './images.ts'
 import { RecentRequests } from './recent-requests.ts'
 import type { PreheatPort } from './preheat/preheat-port.ts'
@@ -114,7 +114,7 @@ async function openPreheatPort(options: StartImagesOptions, images: () => Promis
   if (address === undefined) return undefined
   parseSelector(selector)
   const [{ readAuthKey }, { startPreheatPort }] = await Promise.all([
-    import('../../base/keys/auth-key.ts'),
+    import('../../credentials/keys/auth-key.ts'),
     import('./preheat/preheat-port.ts'),
   ])
   const key = preheatKeyFile === '' ? undefined : await readAuthKey(preheatKeyFile, 'preheat-key-file')

@@ -5,8 +5,8 @@
  */
 import type { Batch } from '../../../core/live/batch.ts'
 import type { LastValues } from '../../../core/live/last-values.ts'
-import { pause } from '../../base/waiting.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { pause } from '../../../system/waiting.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import type { Progress, PushParams } from './chain-messages.ts'
 import { CHAIN_PUSH } from './chain-messages.ts'

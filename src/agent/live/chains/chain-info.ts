@@ -1,8 +1,8 @@
 /** A chain as the HTTP API shows it. The chains themselves import only the type. */
 import { z } from 'zod'
-import { optional, text } from '../../base/api-fields.ts'
-import { answer } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { optional, text } from '../../schemas/api-fields.ts'
+import { answer } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const whole = z.int().min(0)
 

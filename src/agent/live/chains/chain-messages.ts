@@ -9,7 +9,7 @@ import { streamProblem, topicProblem } from '../../../core/live/topic-names.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
 import { bytes as whole, nodeName, nothing, ticket } from '../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 export type ChainKind = 'topic' | 'stream'
 

@@ -2,16 +2,16 @@
  * A chain is one publisher's log on a topic, or a live stream: numbered batches in a row of growing contents, its parts
  * (docs/specs/16-chains.md). This class is one node's copy as readers see it. `own-chain.ts` writes one, `replica.ts` gets one from others.
  */
-import type { LogCodeOf } from '../../base/coded-log.ts'
+import type { LogCodeOf } from '../../monitoring/coded-log.ts'
 import { laterTip, MAX_BATCH_BYTES, tipAfter, type Batch, type Tip } from '../../../core/live/batch.ts'
 import { clearedBelow } from '../../../core/live/clears.ts'
 import { decodePiece } from '../../../core/live/piece.ts'
 import type { Numbering } from '../../../core/live/segmenter.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import type { LivePlane } from '../../transfer/data-plane/live/live-plane.ts'
-import { asPolycastError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../system/errors.ts'
 import type { ChainGossip } from '../../cluster/gossip/chain-gossip.ts'
 import {
   batchesOf,

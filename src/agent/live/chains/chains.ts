@@ -2,10 +2,10 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Numbering } from '../../../core/live/segmenter.ts'
-import { BusyInterval } from '../../base/time/busy-interval.ts'
-import { explainError } from '../../base/errno.ts'
-import { fail } from '../../base/errors.ts'
-import { Listeners } from '../../base/listeners.ts'
+import { BusyInterval } from '../../../system/time/busy-interval.ts'
+import { explainError } from '../../../system/errno.ts'
+import { fail } from '../../../system/errors.ts'
+import { Listeners } from '../../../system/listeners.ts'
 import type { Chain, ChainHost } from './chain.ts'
 import {
   type ChainFigures,

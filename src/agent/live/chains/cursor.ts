@@ -1,6 +1,6 @@
 /** One reader's place in one chain. It hands out batches in order, as fast as the reader takes them, and holds none itself. */
 import type { Batch, Tip } from '../../../core/live/batch.ts'
-import { asPolycastError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../system/errors.ts'
 import type { Chain } from './chain.ts'
 import type { Place, Where } from './chain-messages.ts'
 

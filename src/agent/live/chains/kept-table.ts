@@ -1,5 +1,5 @@
 /** Values by name that survive the agent. */
-import { DurableTable } from '../../base/files/durable-table.ts'
+import { DurableTable } from '../../../system/files/durable-table.ts'
 
 export class KeptTable<Value> extends DurableTable<{ readonly name: string; readonly value?: Value | undefined }> {
   readonly values: Map<string, Value>

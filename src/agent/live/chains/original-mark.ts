@@ -8,8 +8,8 @@
 import type { BigIntStats } from 'node:fs'
 import { mkdir, readFile, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { writeAside } from '../../../outputs/disk/write-aside.ts'
-import { errnoOf, fromErrno } from '../../base/errno.ts'
+import { writeAside } from '../../../system/files/write-aside.ts'
+import { errnoOf, fromErrno } from '../../../system/errno.ts'
 
 /** False without a mark, as in the directory of an older version. Errors: data-dir-unusable. */
 export async function isCopied(path: string): Promise<boolean> {

@@ -1,5 +1,5 @@
 /** Lists the topics or streams of the cluster for the operator, with their publishers, listeners and figures. */
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import { CHAIN_FIGURES, type ChainFigures, type ChainKind } from './chain-messages.ts'
 import type { Chains } from './chains.ts'
 import type { ChainInfo } from './chain-info.ts'

@@ -10,14 +10,14 @@ import { carriedOver, clearOf, type Clear } from '../../../core/live/clears.ts'
 import type { LastValues } from '../../../core/live/last-values.ts'
 import { emptyAt, removedAt } from '../../../core/live/retention.ts'
 import { joinDrafts } from '../../../core/live/message-records.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import { Audience } from './audience.ts'
 import { Chain, type Stored } from './chain.ts'
 import type { Head, Place, SharedPart, Where } from './chain-messages.ts'
 import { OwnParts, type ChainRecord, type OwnHost } from './own-parts.ts'
 import { OwnValues } from './own-values.ts'
 import type { Proofs } from './signing/proofs.ts'
-import { Queues } from '../../base/queues.ts'
+import { Queues } from '../../../system/queues.ts'
 
 /** Drafts that wait for the next write. */
 interface Waiting {

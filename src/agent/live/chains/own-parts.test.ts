@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
-import { turns } from '../../base/testing/test-time.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
+import { turns } from '../../../system/testing/test-time.ts'
 import { newRecord, OwnParts, type OwnHost } from './own-parts.ts'
 
 test('writes that come during a sync share the next one, and a failed sync is made again', async () => {

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { EMPTY_TIP, encodeBatch, laterTip, tipAfter, type Batch, type Tip } from '../../../core/live/batch.ts'
 import { isFull, partsToForget, type Lifetimes, type Retention } from '../../../core/live/retention.ts'
-import { chainId } from '../../base/rights/member-limits.ts'
+import { chainId } from '../../credentials/rights/member-limits.ts'
 import type { ChainHost, Stored } from './chain.ts'
 import { batchesOf, type Head, type SharedPart } from './chain-messages.ts'
 import { keyOf, type Named } from './chain-directory.ts'

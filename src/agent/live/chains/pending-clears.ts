@@ -3,7 +3,7 @@
  * node's gossip state, where all readers heed them, until the publisher has taken them.
  */
 import { withClear, type Clear } from '../../../core/live/clears.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
 import type { ChainHost } from './chain.ts'
 import { CHAIN_CLEAR, type ClearParams } from './chain-messages.ts'
 import type { KeptTable } from './kept-table.ts'

@@ -5,8 +5,8 @@
  */
 import type { Batch, Tip } from '../../../core/live/batch.ts'
 import { MAX_PART_BATCHES } from '../../../core/live/retention.ts'
-import { pause } from '../../base/waiting.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
+import { pause } from '../../../system/waiting.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
 import { Chain, type ChainHost, type Stored, type Way } from './chain.ts'
 import {
   batchesOf,
@@ -25,7 +25,7 @@ import type { Notice } from './notices.ts'
 import { unpacked, type Proofs } from './signing/proofs.ts'
 import { Silence } from './silence.ts'
 import type { Backoff } from '../../../core/lib/backoff.ts'
-import { retryDelayMs } from '../../base/retry.ts'
+import { retryDelayMs } from '../../../system/retry.ts'
 
 /** An answer, with its batches taken in. */
 interface Answer extends ReadResult {

@@ -3,8 +3,8 @@
  * The publisher has a replicator for each topic. While it is down, each holder has one.
  */
 import { Holders } from '../../../core/live/holders.ts'
-import { asPolycastError } from '../../base/errors.ts'
-import { Throttle } from '../../base/time/throttle.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import { Throttle } from '../../../system/time/throttle.ts'
 import type { ChainHost } from './chain.ts'
 import { CHAIN_KEEP, type KeepParams } from './chain-messages.ts'
 

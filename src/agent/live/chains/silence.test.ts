@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { Silence } from './silence.ts'
 
 const REFUSED = fail('member-unreachable', { address: '10.0.0.1:7947', reason: 'connection refused' })

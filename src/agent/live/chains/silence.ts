@@ -2,8 +2,8 @@
  * Notices a publisher that is alive in gossip but does not answer calls, for example behind a firewall that closes its swarm port.
  * Without this, readers would wait for it with no explanation.
  */
-import type { Clock } from '../../base/time/clock.ts'
-import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../system/errors.ts'
 
 /** By this time gossip has found a dead publisher, or the publisher has restarted. */
 const LONG_MS = 4000

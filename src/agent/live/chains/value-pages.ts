@@ -1,7 +1,7 @@
 /** Both ends of `chain.values`, which copies the values of a chain's keys page by page. */
 import { MAX_BATCH_BYTES } from '../../../core/live/batch.ts'
 import { LastValues, type PageStart } from '../../../core/live/last-values.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { ChainHost } from './chain.ts'
 import type { Listed } from './chain-directory.ts'
 import { batchesOfTexts, batchText, CHAIN_VALUES, type ValuesParams, type ValuesResult } from './chain-messages.ts'

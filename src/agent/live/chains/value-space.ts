@@ -1,5 +1,5 @@
 /** Counts the disk that the files of retained values take against the node's quota, beside the contents of the store. */
-import { Queues } from '../../base/queues.ts'
+import { Queues } from '../../../system/queues.ts'
 import type { LivePlane } from '../../transfer/data-plane/live/live-plane.ts'
 import { blocksOf } from '../../transfer/store/space/garbage.ts'
 

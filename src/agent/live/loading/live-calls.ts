@@ -1,5 +1,5 @@
 /** Answers the calls of other members about chains and topics. */
-import { beyondLimits, mayRead, mayWrite, type MemberLimits } from '../../base/rights/member-limits.ts'
+import { beyondLimits, mayRead, mayWrite, type MemberLimits } from '../../credentials/rights/member-limits.ts'
 import type { Listed } from '../chains/chain-directory.ts'
 import type { Chains, ChainsOptions } from '../chains/chains.ts'
 import {

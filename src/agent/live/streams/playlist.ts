@@ -5,7 +5,7 @@
 import type { Batch } from '../../../core/live/batch.ts'
 import type { Piece } from '../../../core/live/piece.ts'
 import { Segmenter, type SegmentMark } from '../../../core/live/segmenter.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import type { Screen } from './viewer.ts'
 

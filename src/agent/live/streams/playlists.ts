@@ -1,7 +1,7 @@
 /** The playlists of a node. All players of a stream share one, which exists while they ask for it. */
-import { fail } from '../../base/errors.ts'
-import type { Clock } from '../../base/time/clock.ts'
-import { pause } from '../../base/waiting.ts'
+import { fail } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import { Playlist } from './playlist.ts'
 import type { Recorder } from './recorder.ts'
 

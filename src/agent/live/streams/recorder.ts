@@ -7,7 +7,7 @@
 import type { Batch, Tip } from '../../../core/live/batch.ts'
 import { decodePiece, type Piece } from '../../../core/live/piece.ts'
 import { isWireError } from '../../../core/wire/wire-error.ts'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import type { Chain } from '../chains/chain.ts'
 import type { Listed } from '../chains/chain-directory.ts'
 import type { Chains } from '../chains/chains.ts'

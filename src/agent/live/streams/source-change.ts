@@ -1,6 +1,6 @@
 /** The time between two sources of a stream: whether viewers wait, and the numbers that the next source takes over. */
 import { hasUntoldSegments, latestOf, type Numbering } from '../../../core/live/segmenter.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import type { Directory, Listed } from '../chains/chain-directory.ts'
 import { CHAIN_SEGMENTS } from '../chains/chain-messages.ts'

@@ -1,8 +1,8 @@
 /** The shapes of streams that the HTTP API shows. All other code imports only the types. */
 import { z } from 'zod'
-import { text } from '../../base/api-fields.ts'
-import { answer } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { text } from '../../schemas/api-fields.ts'
+import { answer } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { chainInfo } from '../chains/chain-info.ts'
 
 export type StreamList = Inferred<typeof streamList>

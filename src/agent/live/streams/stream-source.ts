@@ -1,7 +1,7 @@
 /** Reads the source of a stream: cuts its bytes into pieces, and hands them on. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { PIECE_MS, TsCutter, type CutPiece } from '../../../core/live/ts-cutter.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 
 /** The place that a source's pieces go to. */
 export interface Sink {

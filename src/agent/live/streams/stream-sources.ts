@@ -5,8 +5,8 @@
  */
 import type { CutPiece } from '../../../core/live/ts-cutter.ts'
 import { hasTracks } from '../../../core/live/ts-packets.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
-import { onAbort, unlessAborted } from '../../base/waiting.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
+import { onAbort, unlessAborted } from '../../../system/waiting.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { OwnChain } from '../chains/own-chain.ts'
 import { SOURCE_MS } from './source-change.ts'

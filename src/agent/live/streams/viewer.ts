@@ -9,7 +9,7 @@ import type { Chain } from '../chains/chain.ts'
 import type { Chains } from '../chains/chains.ts'
 import { Cursor, type CursorReader } from '../chains/cursor.ts'
 import type { Directory, Listed } from '../chains/chain-directory.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 
 /** The place that a viewer's pieces go to. */
 export interface Screen {

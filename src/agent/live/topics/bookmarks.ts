@@ -2,7 +2,7 @@
 import { hash, randomBytes } from 'node:crypto'
 import { Position } from '../../../core/live/position.ts'
 import { ShortPosition, Trails } from '../../../core/live/trails.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import { TOPIC_BOOKMARK } from './topic-calls.ts'
 import { saveLater, type Table } from './topic-tables.ts'

@@ -1,7 +1,7 @@
 /** Clears the retained values of a topic at all its publishers. */
 import { keyText } from '../../../core/live/last-values.ts'
 import { MAX_KEY_BYTES } from '../../../core/live/message-records.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { Cleared } from './topic-api.ts'
 

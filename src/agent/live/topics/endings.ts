@@ -7,7 +7,7 @@
 import { hash, randomInt } from 'node:crypto'
 import { earlierOf, endingsOf, type Ending } from '../../../core/live/losses.ts'
 import { CHAIN_DIGITS, chainOf } from '../../../core/live/position.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { ChainState } from '../../cluster/gossip/chain-gossip.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import { parse, type Listed } from '../chains/chain-directory.ts'

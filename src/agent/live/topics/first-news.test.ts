@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
-import { pass } from '../../base/testing/test-time.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
+import { pass } from '../../../system/testing/test-time.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { firstNews } from './first-news.ts'
 

@@ -1,5 +1,5 @@
 /** Lets a node that has just started hear from the others, which may have replaced or cleared its retained values while it was off. */
-import { pause } from '../../base/waiting.ts'
+import { pause } from '../../../system/waiting.ts'
 import type { ChainHost } from '../chains/chain.ts'
 
 /** A node that is alone, or has members that do not answer, goes on after this time. */

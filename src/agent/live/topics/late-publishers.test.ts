@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EMPTY_TIP, type Batch } from '../../../core/live/batch.ts'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import type { Chain, ChainHost } from '../chains/chain.ts'
 import type { Chains } from '../chains/chains.ts'
 import type { Snapshot } from '../chains/retained-values.ts'

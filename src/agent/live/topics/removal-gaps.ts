@@ -4,7 +4,7 @@
  * The node state has only the last removals of each publisher, so a node that was away may lack earlier ones. It asks only once a
  * subscriber needs them.
  */
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import { TOPIC_REMOVALS, type Removal } from './topic-calls.ts'
 

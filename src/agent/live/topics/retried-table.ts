@@ -1,5 +1,5 @@
 /** A table that makes up for failed writes. Their values are in memory, so it writes all values anew until that succeeds. */
-import { asPolycastError } from '../../base/errors.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { ChainHost } from '../chains/chain.ts'
 import type { KeptTable } from '../chains/kept-table.ts'
 

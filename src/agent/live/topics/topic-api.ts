@@ -1,6 +1,6 @@
 /** The types of topics that the library `polycast/topics` publishes. topic-schemas.ts holds the HTTP API to them. */
 import type { Report } from '../chains/audience.ts'
-import type { ErrorBody } from '../../base/errors.ts'
+import type { ErrorBody } from '../../../system/errors.ts'
 
 /** A slow subscriber reads on at its own pace, skips to the newest message, or gets the newest of each key. */
 export type SlowPolicy = 'wait' | 'newest' | 'keys'

@@ -4,7 +4,7 @@ import { topicProblem } from '../../../core/live/topic-names.ts'
 import { bytes as whole } from '../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import { epoch } from '../chains/chain-messages.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 /** The publisher still has the epoch, has removed it in order, or knows nothing of it. */
 export type Fate = 'kept' | Removal | 'unknown'

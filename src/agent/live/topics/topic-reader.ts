@@ -6,7 +6,7 @@ import { isExpired, MAX_RECORD_BYTES, splitRecords, type Records } from '../../.
 import type { Chain } from '../chains/chain.ts'
 import type { Place } from '../chains/chain-messages.ts'
 import { Cursor, type CursorReader } from '../chains/cursor.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Missed, SlowPolicy, Source } from './topic-api.ts'
 
 /** The subscription that a reader belongs to. */

@@ -1,8 +1,8 @@
 /** The shapes of topics in the HTTP API. All other code imports only the types. */
 import { z } from 'zod'
-import { optional, text } from '../../base/api-fields.ts'
-import { answer, register, request } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { optional, text } from '../../schemas/api-fields.ts'
+import { answer, register, request } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { errorBody } from '../../cluster/calls/call-fields.ts'
 import type { Cleared, Missed, Published, Source, Waiting } from './topic-api.ts'
 import { chainInfo } from '../chains/chain-info.ts'

@@ -4,8 +4,8 @@
  * The place of a request is saved before its messages are written. After a kill, the chain's tip shows how many of them were.
  */
 import type { Draft } from '../../../core/live/batch.ts'
-import { fail } from '../../base/errors.ts'
-import { Queues } from '../../base/queues.ts'
+import { fail } from '../../../system/errors.ts'
+import { Queues } from '../../../system/queues.ts'
 import type { Head, Place } from '../chains/chain-messages.ts'
 import type { KeptTable } from '../chains/kept-table.ts'
 import type { OwnChain } from '../chains/own-chain.ts'

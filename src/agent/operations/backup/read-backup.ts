@@ -1,13 +1,13 @@
 /** Reads a backup, and refuses everything that `polycast backup` does not write. */
-import { unpackArchive } from '../../base/tar/tar-gzip.ts'
-import type { ArchivedFile, FoundEntry } from '../../base/tar/tar-gzip.ts'
-import { explainError } from '../../base/errno.ts'
+import { unpackArchive } from '../../../system/tar/tar-gzip.ts'
+import type { ArchivedFile, FoundEntry } from '../../../system/tar/tar-gzip.ts'
+import { explainError } from '../../../system/errno.ts'
 import { isRecord } from '../../../core/lib/unknown-values.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import { STORE_VERSION } from '../../transfer/store/journal.ts'
 import { BACKUP_FORMAT, backupHead, HEAD_FILE } from './backup-layout.ts'
 import type { BackupHead } from './backup-layout.ts'
-import { dataFileRow } from '../../base/files/data-files.ts'
+import { dataFileRow } from '../../transfer/store/disk/data-files.ts'
 
 /** A backup to be read. */
 export interface BackupSource {

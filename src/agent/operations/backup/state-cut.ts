@@ -8,11 +8,11 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { ArchivedFile } from '../../base/tar/tar-gzip.ts'
-import { errnoOf, fromErrno } from '../../base/errno.ts'
-import { fail } from '../../base/errors.ts'
+import type { ArchivedFile } from '../../../system/tar/tar-gzip.ts'
+import { errnoOf, fromErrno } from '../../../system/errno.ts'
+import { fail } from '../../../system/errors.ts'
 import { readFully } from '../../transfer/store/disk/files.ts'
-import { backedUpPaths } from '../../base/files/data-files.ts'
+import { backedUpPaths } from '../../transfer/store/disk/data-files.ts'
 
 /** An open file, with the length that it had when it was opened. */
 export interface HeldFile {

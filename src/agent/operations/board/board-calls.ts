@@ -4,7 +4,7 @@ import { bytes, nodeName, nothing, tokenShown } from '../../cluster/calls/call-f
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 /** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one and the caller may see it. */
 const swarmParams = z.object({ delivery: deliveryId, ...tokenShown })

@@ -1,5 +1,5 @@
 /** Everything that the board reads, as one interface, and how an agent provides it. Tests provide it for a simulated cluster. */
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../deliveries/orders/deliveries.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'

@@ -1,6 +1,6 @@
 /** The last result of a read that may be slow or fail. It is read again when a viewer finds it old, and never twice at once. */
-import type { Clock } from '../../base/time/clock.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 
 export class CachedRead<T> {
   /** The last result. It stays when a later read fails. */

@@ -6,7 +6,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import { makePatch } from '../../../core/lib/merge-patch.ts'
-import { pause } from '../../base/waiting.ts'
+import { pause } from '../../../system/waiting.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
 import { remember } from '../../../core/lib/remember.ts'

@@ -4,8 +4,8 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
-import { fail } from '../../base/errors.ts'
-import { explainError } from '../../base/errno.ts'
+import { fail } from '../../../system/errors.ts'
+import { explainError } from '../../../system/errno.ts'
 
 /** Every file that is served, with its media type. No other name reaches the file system. */
 const MEDIA_TYPES: ReadonlyMap<string, string> = new Map([

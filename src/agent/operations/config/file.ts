@@ -5,7 +5,7 @@
 
 import { LineCounter, isCollection, isMap, isScalar, isSeq, parseAllDocuments, visit } from 'yaml'
 import type { Document, Node, YAMLMap } from 'yaml'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { RawValue } from './option-kinds.ts'
 import { findSlip, slipInValue, withoutInvisibles } from './typing-slips.ts'
 import type { Slip } from './typing-slips.ts'

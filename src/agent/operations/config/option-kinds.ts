@@ -10,7 +10,7 @@
 import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import { patternProblem } from '../../../core/live/topic-names.ts'
-import { isHostName, MAX_API_ALIASES, parseAddress, parseListenAddress } from '../../base/addresses.ts'
+import { isHostName, MAX_API_ALIASES, parseAddress, parseListenAddress } from '../../../system/network/addresses.ts'
 import { EMBEDDED, parseEtcdAddress } from '../../cluster/etcd/etcd-address.ts'
 import { parseHandler } from '../../cluster/gossip/handlers/handler-spec.ts'
 import { tagsProblem } from '../../cluster/membership/member.ts'

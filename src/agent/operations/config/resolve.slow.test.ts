@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Command } from 'commander'
-import { PolycastError } from '../../base/errors.ts'
+import { PolycastError } from '../../../system/errors.ts'
 import { addOptionFlags, readOptionFlags } from './flags.ts'
 import { readConfigText } from './file.ts'
 import { formatValue, readValue, Refusal } from './option-kinds.ts'
 import { OPTION_NAMES, environmentName, flagName, optionRow } from './options.ts'
 import { printConfig } from './print.ts'
 import { resolveConfig } from './resolve.ts'
-import type { ErrorCode } from '../../base/error-table.ts'
+import type { ErrorCode } from '../../../system/error-table.ts'
 import type { ConfigSources, HostFacts, ResolvedConfig } from './resolve.ts'
 
 const HOST: HostFacts = {

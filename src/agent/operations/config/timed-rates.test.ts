@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { followTimetables, limitsAt } from './timed-rates.ts'
 import { parseTimedRate, type TimedRate } from './timetable.ts'
 

@@ -1,6 +1,6 @@
 /** The options that take a timetable: their values at a time, and the timer that follows them. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { AgentConfig } from './options.ts'
 import { isPausedAt, ratesAt, type RatePair } from './timetable.ts'
 

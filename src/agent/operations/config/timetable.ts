@@ -13,8 +13,8 @@
  * `off` is no limit, as in rclone. `pause` is Polycast's own: deliveries wait, and other transfers keep the rates of the entry before.
  */
 import { formatRate, parseRate } from './units.ts'
-import { localClockAt } from '../../base/time/local-time.ts'
-import { WEEKDAYS } from '../../base/time/weekdays.ts'
+import { localClockAt } from '../../../system/time/local-time.ts'
+import { WEEKDAYS } from '../../../system/time/weekdays.ts'
 
 /** Bytes per second; 0 is no limit. */
 export interface RatePair {

@@ -1,7 +1,7 @@
 /** Picks the settings that each worker needs at its start from the agent's configuration. */
 import { isSeedBy } from '../../cluster/membership/member.ts'
 import { join } from 'node:path'
-import { isLoopback } from '../../base/addresses.ts'
+import { isLoopback } from '../../../system/network/addresses.ts'
 import { isNamed, parseUpstream } from '../../deliveries/cache/upstream.ts'
 import { portOf } from '../../transfer/sources/location.ts'
 import type { AgentConfig } from './options.ts'
@@ -11,7 +11,7 @@ import type { WorkerOptions } from '../../transfer/data-plane/data-plane-protoco
 import type { GossipWorkerOptions } from '../../cluster/gossip/gossip-protocol.ts'
 import type { DiscoverySettings } from '../../transfer/multicast/discovery/discovery.ts'
 import { proxySettings } from '../../transfer/sources/proxies/proxy.ts'
-import type { TrustMaterial } from '../../base/certificates/material.ts'
+import type { TrustMaterial } from '../../credentials/certificates/material.ts'
 import { ratesAt, type RatePair } from './timetable.ts'
 
 /** The values that a worker needs beside the configuration. */

@@ -3,7 +3,7 @@
  * query. They come from other nodes, so unreadable ones are ignored.
  */
 import { utf8Encode } from '../../../core/lib/bytes.ts'
-import { lazySchema, type Accepted } from '../../base/lazy-schema.ts'
+import { lazySchema, type Accepted } from '../../schemas/lazy-schema.ts'
 
 /** A Serf response has room for 1024 bytes with all its fields. A reply and the reason in it are cut to these limits. */
 const MAX_REPLY_BYTES = 640

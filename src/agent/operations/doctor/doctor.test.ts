@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import type { LinkRate, PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import type { QueryReply } from '../../cluster/gossip/events/roll-call.ts'
 import type { IncomingQuery, QueryOptions } from '../../cluster/gossip/gossip.ts'

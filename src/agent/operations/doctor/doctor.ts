@@ -7,7 +7,7 @@
  *
  * Link speeds are not measured here. Members report how fast their links carried the last deliveries.
  */
-import { asPolycastError, type PolycastError } from '../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../system/errors.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
 import type { PortAnswer } from '../../transfer/data-plane/data-plane.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'

@@ -1,13 +1,13 @@
 /** The doctor's check of the disks that deliveries write to. */
 import { formatBytes } from '../../../core/lib/quantities.ts'
-import { systemClock } from '../../base/time/clock.ts'
-import { within } from '../../base/waiting.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { within } from '../../../system/waiting.ts'
 import type { Finding } from '../../cluster/gossip/examination/findings.ts'
 import { diskSpace } from '../../transfer/store/space/free-space.ts'
 import type { FullDisk } from './consultation.ts'
-import { findHung } from '../../../outputs/mounts/hung-disks.ts'
+import { findHung } from '../../../system/mounts/hung-disks.ts'
 import { freeInodes } from '../../../outputs/mounts/inodes.ts'
-import { pooled } from '../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../system/mounts/pool-calls.ts'
 
 /** A disk counts as full if it has less than both of these free. */
 const MIN_FREE_BYTES = 64 * 1024 * 1024

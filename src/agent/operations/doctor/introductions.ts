@@ -2,10 +2,10 @@
  * Asks members of a secured cluster how they see this node: its certificate, its clock and its address. It uses the protocol of joining,
  * because that still answers a node which gossip and deliveries shut out.
  */
-import { formatAddress } from '../../base/addresses.ts'
+import { formatAddress } from '../../../system/network/addresses.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import type { Introduction, SwarmPlace } from '../../base/certificates/join-client.ts'
+import type { Introduction, SwarmPlace } from '../../credentials/certificates/join-client.ts'
 import type { DoctorReport } from '../../cluster/gossip/examination/findings.ts'
 
 /** This many seeds, and this many other members, are asked regardless of the target. The majority shows whose clock is wrong. */

@@ -3,7 +3,7 @@
  * side by a call through the seed, and on the member by the state of its own link.
  */
 import { formatDuration, formatOffset } from '../../../core/lib/quantities.ts'
-import { formatAddress } from '../../base/addresses.ts'
+import { formatAddress } from '../../../system/network/addresses.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { Examination, Finding } from '../../cluster/gossip/examination/findings.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'

@@ -2,12 +2,12 @@
  * Finds out for `polycast status` whether the seeds have shut this node out. Nobody tells a revoked member: the others change the gossip
  * key, and it sees them fall silent. So a node that misses members asks the seeds. An outbound member learns it from its standing link.
  */
-import { requestIntroduction } from '../../base/certificates/join-client.ts'
-import { readMaterial } from '../../base/certificates/read-material.ts'
-import { allSeedPlaces } from '../../base/certificates/seed-places.ts'
-import { TrustFiles } from '../../base/certificates/trust-files.ts'
-import type { ErrorCode } from '../../base/error-table.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import { requestIntroduction } from '../../credentials/certificates/join-client.ts'
+import { readMaterial } from '../../credentials/certificates/read-material.ts'
+import { allSeedPlaces } from '../../credentials/certificates/seed-places.ts'
+import { TrustFiles } from '../../credentials/certificates/trust-files.ts'
+import type { ErrorCode } from '../../../system/error-table.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 
 const MAX_ASKED = 3

@@ -1,8 +1,8 @@
 /** The doctor's view of this node's trust files. It is loaded only in a secured cluster, when somebody asks the doctor. */
-import { listAddresses } from '../../base/network/interfaces.ts'
-import { Issuer } from '../../base/certificates/issuer.ts'
-import { introduce } from '../../base/certificates/join-client.ts'
-import { allSeedPlaces } from '../../base/certificates/seed-places.ts'
+import { listAddresses } from '../../../system/network/interfaces.ts'
+import { Issuer } from '../../credentials/certificates/issuer.ts'
+import { introduce } from '../../credentials/certificates/join-client.ts'
+import { allSeedPlaces } from '../../credentials/certificates/seed-places.ts'
 import type { DoctorTrust } from './introductions.ts'
 
 export async function ownTrust(dataDirectory: string): Promise<DoctorTrust> {

@@ -1,6 +1,6 @@
 /** Turns connection attempts to the ports for deliveries into findings. These are pure functions. */
-import { formatAddress } from '../../base/addresses.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import { formatAddress } from '../../../system/network/addresses.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Finding } from '../../cluster/gossip/examination/findings.ts'
 import type { PortTrial } from './report.ts'
 

@@ -1,9 +1,9 @@
 /** The doctor's report: the findings of gossip, plus the trials of ports and the speeds of links. Clients import only the types. */
 import { z } from 'zod'
 import { examination, finding, gossipReport, multicastReport } from '../../cluster/gossip/examination/findings.ts'
-import { milliseconds, optional, text } from '../../base/api-fields.ts'
-import { answer, register } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { milliseconds, optional, text } from '../../schemas/api-fields.ts'
+import { answer, register } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const PORT_RESULTS = ['answered', 'refused', 'unreachable', 'silent', 'closed'] as const
 

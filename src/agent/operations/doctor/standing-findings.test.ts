@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Finding, FindingCode } from '../../cluster/gossip/examination/findings.ts'
-import type { Introduction } from '../../base/certificates/join-client.ts'
+import type { Introduction } from '../../credentials/certificates/join-client.ts'
 import type { FullExamination, FullReport, PortTrial } from './report.ts'
 import { withStanding } from './standing-findings.ts'
 

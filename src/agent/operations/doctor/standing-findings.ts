@@ -5,11 +5,11 @@
  * out, its view of the others is worthless, and the report has only this node.
  */
 import { formatOffset } from '../../../core/lib/quantities.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { Finding, FindingCode } from '../../cluster/gossip/examination/findings.ts'
 import { natAdvice } from '../../cluster/gossip/examination/silent-host.ts'
-import { CLOCK_TOLERANCE_MS } from '../../base/certificates/certificates.ts'
-import type { Introduction } from '../../base/certificates/join-client.ts'
+import { CLOCK_TOLERANCE_MS } from '../../credentials/certificates/certificates.ts'
+import type { Introduction } from '../../credentials/certificates/join-client.ts'
 import type { FullExamination, FullReport } from './report.ts'
 import type { Standing } from './introductions.ts'
 

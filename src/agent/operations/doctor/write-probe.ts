@@ -1,9 +1,9 @@
 /** The doctor's check that the disk of the data directory still takes writes. */
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { errnoOf, explainErrno, isDiskFault } from '../../base/errno.ts'
-import { systemClock } from '../../base/time/clock.ts'
-import { within } from '../../base/waiting.ts'
+import { errnoOf, explainErrno, isDiskFault } from '../../../system/errno.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { within } from '../../../system/waiting.ts'
 import type { Finding } from '../../cluster/gossip/examination/findings.ts'
 
 /** A busy disk must not delay the answer to a doctor. */

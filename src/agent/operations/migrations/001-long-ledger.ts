@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { RecordLog } from '../../base/files/record-log.ts'
+import { RecordLog } from '../../../system/files/record-log.ts'
 import { UNTOLD_FACTOR } from '../../deliveries/orders/ledger/ledger-state.ts'
 import { DEFAULT_LIMITS, Ledger } from '../../deliveries/orders/ledger/ledger.ts'
 

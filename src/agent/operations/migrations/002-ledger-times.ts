@@ -1,7 +1,7 @@
 /** The first releases left three fields out of the ledger. This step gives each the value that is safe to assume. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { RecordLog } from '../../base/files/record-log.ts'
+import { RecordLog } from '../../../system/files/record-log.ts'
 import { Ledger } from '../../deliveries/orders/ledger/ledger.ts'
 
 /** The parts of a stored record that this step reads or adds. */

@@ -2,8 +2,8 @@
  * Before seeds kept their tokens in records, `trust/tokens` also had a line for each use and each removal. This step drops the removed
  * tokens, and writes the uses into the lines of the others. The lines of the uses stay, because 0.6.0 reads only those.
  */
-import { entriesIn, type TokenEntry } from '../../base/certificates/token-log.ts'
-import { TrustFiles } from '../../base/certificates/trust-files.ts'
+import { entriesIn, type TokenEntry } from '../../credentials/certificates/token-log.ts'
+import { TrustFiles } from '../../credentials/certificates/trust-files.ts'
 
 type Stored = Partial<TokenEntry & { readonly used: string; readonly by: string; readonly removed: string }>
 

@@ -6,8 +6,8 @@
  */
 import { existsSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { errnoOf, fromErrno } from '../../base/errno.ts'
-import { readSystemFile } from '../../base/process-limits.ts'
+import { errnoOf, fromErrno } from '../../../system/errno.ts'
+import { readSystemFile } from '../../../system/memory/process-limits.ts'
 import { findHolder } from '../../transfer/store/lock.ts'
 import { loadConfig } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'

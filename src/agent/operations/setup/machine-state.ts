@@ -1,6 +1,6 @@
 /** Finds out how the agent of this machine is configured, and whether it can be a service. It changes nothing. */
 import { resolve } from 'node:path'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { tagsProblem } from '../../cluster/membership/member.ts'
 import { SYSTEM_CONFIG } from '../config/config-path.ts'
 import { configFileOf } from '../config/load.ts'

@@ -4,9 +4,9 @@
  */
 import { chown, mkdir, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fromErrno } from '../../base/errno.ts'
+import { fromErrno } from '../../../system/errno.ts'
 import { apiTokenFile } from '../../security/access/api-token.ts'
-import { TrustFiles } from '../../base/certificates/trust-files.ts'
+import { TrustFiles } from '../../credentials/certificates/trust-files.ts'
 import { markAsCopy } from '../startup/copied-directory.ts'
 
 const FOLDER = 'new-identity'

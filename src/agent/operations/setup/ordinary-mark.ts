@@ -1,6 +1,6 @@
 /** The file `trust/ordinary`. It holds the reasons why a running agent must not make its machine an outbound member. */
 import { parseJson } from '../../../core/lib/unknown-values.ts'
-import { TrustFiles } from '../../base/certificates/trust-files.ts'
+import { TrustFiles } from '../../credentials/certificates/trust-files.ts'
 
 export interface OrdinaryMark {
   /** The operator has given `--no-outbound`. */

@@ -1,10 +1,10 @@
 /** Works out the addresses of a cluster's first seed, as far as that is possible before its agent runs. */
-import { chooseAddress } from '../../base/network/address-choice.ts'
-import { isUnspecified, parseAddress } from '../../base/addresses.ts'
-import { fail } from '../../base/errors.ts'
+import { chooseAddress } from '../../../system/network/address-choice.ts'
+import { isUnspecified, parseAddress } from '../../../system/network/addresses.ts'
+import { fail } from '../../../system/errors.ts'
 import type { AgentConfig } from '../config/options.ts'
-import { listAddresses, readDefaultInterface } from '../../base/network/interfaces.ts'
-import type { SeedPlace } from '../../base/certificates/seed-places.ts'
+import { listAddresses, readDefaultInterface } from '../../../system/network/interfaces.ts'
+import type { SeedPlace } from '../../credentials/certificates/seed-places.ts'
 
 const DEFAULT_PORT = 7947
 /** A joining machine waits for seconds at each address that it cannot reach. */

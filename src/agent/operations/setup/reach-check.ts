@@ -2,13 +2,13 @@
  * Checks that the running agent can get a delivery. Another member has to list it, and to reach its ports by new connections. That
  * member is a seed unless all seeds are away, since most deliveries start there. It is never an outbound member, which nobody can dial.
  */
-import { formatAddress, isLoopback } from '../../base/addresses.ts'
-import { asPolycastError, fail, type PolycastError } from '../../base/errors.ts'
-import { awakeClock } from '../../base/time/clock.ts'
-import { pause } from '../../base/waiting.ts'
+import { formatAddress, isLoopback } from '../../../system/network/addresses.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../system/errors.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import type { Member } from '../../cluster/membership/member.ts'
-import { requestReach, type SwarmPlace } from '../../base/certificates/join-client.ts'
-import { readMaterial } from '../../base/certificates/read-material.ts'
+import { requestReach, type SwarmPlace } from '../../credentials/certificates/join-client.ts'
+import { readMaterial } from '../../credentials/certificates/read-material.ts'
 import { apiOf, hostFacts } from '../config/load.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { findAgent, listMembers } from './local-agent.ts'

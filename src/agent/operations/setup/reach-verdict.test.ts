@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ReachAnswer } from '../../base/certificates/join-client.ts'
-import { fail } from '../../base/errors.ts'
+import type { ReachAnswer } from '../../credentials/certificates/join-client.ts'
+import { fail } from '../../../system/errors.ts'
 import { hearWitnesses, judgeReach, type Finding } from './reach-verdict.ts'
 
 const PORTS = { gossipPort: 7946, swarmPort: 7947 }

@@ -1,6 +1,6 @@
 /** Turns members' trials of this machine's ports into the reason why no delivery could arrive. It does no I/O of its own. */
-import { fail, type PolycastError } from '../../base/errors.ts'
-import type { ReachAnswer } from '../../base/certificates/join-client.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
+import type { ReachAnswer } from '../../credentials/certificates/join-client.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 
 /** This machine, as its own agent lists it. */

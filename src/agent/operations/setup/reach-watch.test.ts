@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ReachAnswer } from '../../base/certificates/join-client.ts'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
+import type { ReachAnswer } from '../../credentials/certificates/join-client.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import type { OrdinaryMark } from './ordinary-mark.ts'
 import { ReachWatch, type GossipView } from './reach-watch.ts'
 

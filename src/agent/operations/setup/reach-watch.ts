@@ -5,12 +5,12 @@
  * else once an hour. A fault that lasts is reported. The machine becomes an outbound member only if it is also behind NAT, at an address
  * where no seed has ever seen or reached it. An outage changes no address, so it never makes one.
  */
-import { isLoopback, isUnspecified } from '../../base/addresses.ts'
-import type { ReachAnswer } from '../../base/certificates/join-client.ts'
-import type { CodedLog } from '../../base/coded-log.ts'
-import { asPolycastError, type PolycastError } from '../../base/errors.ts'
-import type { Clock } from '../../base/time/clock.ts'
-import { pause } from '../../base/waiting.ts'
+import { isLoopback, isUnspecified } from '../../../system/network/addresses.ts'
+import type { ReachAnswer } from '../../credentials/certificates/join-client.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import { asPolycastError, type PolycastError } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import type { OrdinaryMark } from './ordinary-mark.ts'
 import { judgeReach, type OwnSide } from './reach-verdict.ts'
 

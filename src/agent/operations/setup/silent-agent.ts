@@ -2,7 +2,7 @@
 import { open, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { readSnapshot } from '../../../core/gossip/serf/snapshot.ts'
-import { certifiedName } from '../../base/certificates/certified-name.ts'
+import { certifiedName } from '../../credentials/certificates/certified-name.ts'
 import { lastOwner } from '../startup/copied-directory.ts'
 import { readRetirement } from '../startup/retirement.ts'
 import { logFileIn } from '../startup/background-log.ts'

@@ -1,7 +1,7 @@
 /** Lets this process reach seeds through a proxy, where it cannot reach them directly. */
-import { useWayOut } from '../../base/certificates/join-client.ts'
-import type { OutboundMark } from '../../base/certificates/outbound-mark.ts'
-import { dialHost } from '../../base/network/dial.ts'
+import { useWayOut } from '../../credentials/certificates/join-client.ts'
+import type { OutboundMark } from '../../credentials/certificates/outbound-mark.ts'
+import { dialHost } from '../../../system/network/dial.ts'
 import { proxySettings, type ProxyOptions, type ProxySettings } from '../../transfer/sources/proxies/proxy.ts'
 import { connectOutwards, proxyUntried, waysTried } from '../../transfer/sources/proxies/tunnel.ts'
 

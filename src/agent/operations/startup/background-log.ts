@@ -8,7 +8,7 @@ import { closeSync, constants, copyFileSync, createReadStream, fstatSync, openSy
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { readSystemFile } from '../../base/process-limits.ts'
+import { readSystemFile } from '../../../system/memory/process-limits.ts'
 
 const MAX_LOG_BYTES = 8 * 1024 * 1024
 

@@ -9,8 +9,8 @@ import { createHash, randomBytes } from 'node:crypto'
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { Ledger } from '../../deliveries/orders/ledger/ledger.ts'
-import { fail, serialiseError } from '../../base/errors.ts'
-import { fromErrno } from '../../base/errno.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
+import { fromErrno } from '../../../system/errno.ts'
 import { replaceFile } from '../../transfer/store/disk/files.ts'
 
 /** The node that used the directory last. */

@@ -1,9 +1,9 @@
 /** Checks that a data directory fits the user and the configuration of the agent that is about to start on it. */
 import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { isLoopback, parseListenAddress } from '../../base/addresses.ts'
-import type { CodedLog } from '../../base/coded-log.ts'
-import { readKeyFile } from '../../base/keys/gossip-key-file.ts'
+import { isLoopback, parseListenAddress } from '../../../system/network/addresses.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import { readKeyFile } from '../../credentials/keys/gossip-key-file.ts'
 import type { AgentConfig } from '../config/options.ts'
 import { refuseUnfinishedRestore } from './restore-mark.ts'
 

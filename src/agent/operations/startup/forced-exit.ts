@@ -1,5 +1,5 @@
 /** Ends a process whose threads may hang in calls of a file system. `process.exit` alone would wait for each of them. */
-import { nativeCalls } from '../../../outputs/disk/native-calls.ts'
+import { nativeCalls } from '../../../system/native/native-calls.ts'
 
 const exitCall = nativeCalls((program) => program.func('_exit', 'void', ['int']))
 

@@ -7,8 +7,8 @@
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fromErrno } from '../../base/errno.ts'
-import { readSystemFile } from '../../base/process-limits.ts'
+import { fromErrno } from '../../../system/errno.ts'
+import { readSystemFile } from '../../../system/memory/process-limits.ts'
 
 export interface Retirement {
   /** An agent that starts now was not started by a reboot. */

@@ -1,6 +1,6 @@
 /** Files with keys, which are secret only as long as nobody else on the machine can read them. */
 import { stat } from 'node:fs/promises'
-import type { CodedLog } from '../../base/coded-log.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
 import type { AgentConfig } from '../config/options.ts'
 
 const READ_BY_OTHERS = 0o004

@@ -5,7 +5,7 @@ import { createReadStream, existsSync } from 'node:fs'
 import { readlink, stat } from 'node:fs/promises'
 import { addAbortSignal } from 'node:stream'
 import type { Readable } from 'node:stream'
-import { errnoOf } from '../../base/errno.ts'
+import { errnoOf } from '../../../system/errno.ts'
 import { logFileIn, rotatedFileOf } from '../startup/background-log.ts'
 import { findHolder } from '../../transfer/store/lock.ts'
 

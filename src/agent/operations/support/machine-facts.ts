@@ -3,8 +3,8 @@ import { X509Certificate } from 'node:crypto'
 import { lstat, readdir, readFile, statfs } from 'node:fs/promises'
 import * as os from 'node:os'
 import { join } from 'node:path'
-import { explainError } from '../../base/errno.ts'
-import { pemsOf } from '../../base/certificates/read-material.ts'
+import { explainError } from '../../../system/errno.ts'
+import { pemsOf } from '../../credentials/certificates/read-material.ts'
 import { findHolder } from '../../transfer/store/lock.ts'
 
 const KERNEL_SETTINGS = ['net/core/rmem_max', 'net/core/wmem_max', 'net/ipv4/tcp_congestion_control', 'net/ipv4/igmp_max_memberships']

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../../core/lib/random.ts'
-import { fail } from '../../base/errors.ts'
-import { createLogger } from '../../base/monitoring/log.ts'
+import { fail } from '../../../system/errors.ts'
+import { createLogger } from '../../monitoring/log.ts'
 import { safeLog } from './safe-log.ts'
 import { safeText } from './safe-text.ts'
 

@@ -2,8 +2,8 @@
  * Frees running text of secrets, for an archive that leaves the machine. It is stricter than the log's own scrubbing: a URL keeps only
  * its host and its last name. Only text from a list of fields gets here at all (safe-log.ts).
  */
-import { ERRORS } from '../../base/error-table.ts'
-import { scrubText } from '../../base/monitoring/log-scrub.ts'
+import { ERRORS } from '../../../system/error-table.ts'
+import { scrubText } from '../../monitoring/log-scrub.ts'
 
 export const LEFT_OUT = '[left out]'
 

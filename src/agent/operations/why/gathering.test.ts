@@ -1,7 +1,7 @@
 /** The subject that a name means, the members that are asked, and the transfers that count. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { gather, type WhySources } from './gathering.ts'

@@ -1,7 +1,7 @@
 /** Answers `why.facts` with this node's measurements. */
 import { readFile } from 'node:fs/promises'
 import type { TransferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
-import { listAddresses } from '../../base/network/interfaces.ts'
+import { listAddresses } from '../../../system/network/interfaces.ts'
 import type { Viewer } from '../../deliveries/orders/sight/viewers.ts'
 import { MAX_TOLD_TRANSFERS, type FactsAnswer, type FactsQuestion } from './why-calls.ts'
 import type { WhyParts } from './why-parts.ts'

@@ -1,5 +1,5 @@
 /** Finds the delivery or the image that a question means. */
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { BoardSources } from '../board/board-sources.ts'
 import type { DeliveryInfo } from '../../deliveries/orders/delivery-info.ts'
 import { formatImage, parseImage } from '../../images/distribution/reference.ts'

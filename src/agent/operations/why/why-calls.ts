@@ -4,7 +4,7 @@ import { hex, tokenShown } from '../../cluster/calls/call-fields.ts'
 import { transferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
 import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 /** Transfers in one answer, and swarms in one question. */
 export const MAX_TOLD_TRANSFERS = 16

@@ -1,8 +1,8 @@
 /** The answer of `polycast why`, as the HTTP API has it. All other code imports only the types. */
 import { z } from 'zod'
-import { optional, text } from '../../base/api-fields.ts'
-import { answer } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { optional, text } from '../../schemas/api-fields.ts'
+import { answer } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 export const CAUSES = [
   'source',

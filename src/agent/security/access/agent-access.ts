@@ -4,9 +4,9 @@
  */
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto'
 import type { SecureContext } from 'node:tls'
-import type { TrustMaterial } from '../../base/certificates/material.ts'
-import { PeerCheck } from '../../base/certificates/peer-check.ts'
-import { pemsOf } from '../../base/certificates/read-material.ts'
+import type { TrustMaterial } from '../../credentials/certificates/material.ts'
+import { PeerCheck } from '../../credentials/certificates/peer-check.ts'
+import { pemsOf } from '../../credentials/certificates/read-material.ts'
 import { ApiAccess } from './api-access.ts'
 import { EventGuard } from './event-guard.ts'
 import { OrderGuard } from './order-guard.ts'

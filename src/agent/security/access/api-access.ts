@@ -2,9 +2,9 @@
  * Authenticates and authorises callers of the API. A caller shows either the node's own token, which makes it the operator, or a token with
  * a role, which a seed has issued (access-token.ts). Outside a secured cluster there is only the first.
  */
-import { fail } from '../../base/errors.ts'
-import type { Identity, TrustMaterial } from '../../base/certificates/material.ts'
-import { PeerCheck } from '../../base/certificates/peer-check.ts'
+import { fail } from '../../../system/errors.ts'
+import type { Identity, TrustMaterial } from '../../credentials/certificates/material.ts'
+import { PeerCheck } from '../../credentials/certificates/peer-check.ts'
 import { readAccessToken } from './access-token.ts'
 import type { Credential } from './access-token.ts'
 import { apiTokenFile, isApiToken } from './api-token.ts'

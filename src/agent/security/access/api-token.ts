@@ -7,9 +7,9 @@ import { readFileSync } from 'node:fs'
 import { link, open, readFile, stat, unlink } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { errnoOf, fromErrno, rethrow } from '../../base/errno.ts'
-import { isSameSecret } from '../../base/keys/same-secret.ts'
-import { lenientTextOf } from '../../base/files/text-file.ts'
+import { errnoOf, fromErrno, rethrow } from '../../../system/errno.ts'
+import { isSameSecret } from '../../credentials/keys/same-secret.ts'
+import { lenientTextOf } from '../../../system/files/text-file.ts'
 
 const OWNER_ONLY = 0o600
 const OWNER_AND_GROUP = 0o640

@@ -4,10 +4,10 @@
  */
 import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { syncDirectory } from '../../../outputs/disk/directory.ts'
-import { errnoOf, fromErrno } from '../../base/errno.ts'
-import { Queues } from '../../base/queues.ts'
-import type { Identity } from '../../base/certificates/material.ts'
+import { syncDirectory } from '../../../system/files/directory.ts'
+import { errnoOf, fromErrno } from '../../../system/errno.ts'
+import { Queues } from '../../../system/queues.ts'
+import type { Identity } from '../../credentials/certificates/material.ts'
 import type { ApiCaller } from './api-access.ts'
 import { holderOf, isLimited } from './token-limits.ts'
 

@@ -1,7 +1,7 @@
 /** The limits of an access token and of a limited member as zod fields, for the API and for the seeds' records. */
 import { z } from 'zod'
-import { SERVICES, type MemberLimits } from '../../base/rights/member-limits.ts'
-import type { TokenLimits } from '../../base/certificates/material.ts'
+import { SERVICES, type MemberLimits } from '../../credentials/rights/member-limits.ts'
+import type { TokenLimits } from '../../credentials/certificates/material.ts'
 
 const text = z.string().min(1).max(1024)
 const list = (description: string) => z.exactOptional(z.array(text).min(1).max(16).describe(description))

@@ -6,8 +6,8 @@
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
-import type { Identity } from '../../base/certificates/material.ts'
-import { identityOf } from '../../base/certificates/peer-check.ts'
+import type { Identity } from '../../credentials/certificates/material.ts'
+import { identityOf } from '../../credentials/certificates/peer-check.ts'
 import type { Credential } from './access-token.ts'
 
 /** The signed fields that an order has in any cluster, secured or not. */

@@ -2,14 +2,14 @@
 import { hash } from 'node:crypto'
 import { userInfo } from 'node:os'
 import { patternProblem, streamProblem } from '../../../core/live/topic-names.ts'
-import { fail } from '../../base/errors.ts'
-import type { PolycastError } from '../../base/errors.ts'
-import { allowsLive, isNamedBy, LIVE_WORDS, type LiveAction } from '../../base/rights/member-limits.ts'
+import { fail } from '../../../system/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
+import { allowsLive, isNamedBy, LIVE_WORDS, type LiveAction } from '../../credentials/rights/member-limits.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { matches, parseSelector } from '../../cluster/membership/selector.ts'
 import type { Placing } from '../../transfer/data-plane/output-request.ts'
-import { LIMITS_OF_ROLE } from '../../base/certificates/material.ts'
-import type { Identity, Role, TokenLimits } from '../../base/certificates/material.ts'
+import { LIMITS_OF_ROLE } from '../../credentials/certificates/material.ts'
+import type { Identity, Role, TokenLimits } from '../../credentials/certificates/material.ts'
 
 /** The set-uid and set-gid bits. */
 const SET_ID = 0o6000

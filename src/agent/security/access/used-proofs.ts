@@ -1,5 +1,5 @@
 /** The proofs of the events that this node has taken. They are kept on the disk, so that a restart lets no member repeat an event. */
-import { DurableTable } from '../../base/files/durable-table.ts'
+import { DurableTable } from '../../../system/files/durable-table.ts'
 
 interface UsedProof {
   readonly id: string

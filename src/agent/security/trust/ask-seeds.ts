@@ -1,5 +1,5 @@
 /** Passes a signed order on to the seeds, one after the other, until one of them answers. */
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../cluster/calls/node-call.ts'
 

@@ -4,10 +4,10 @@
  * A change spreads along a tree. Each member tells a few others, and gives each of them a share of the remaining members to tell. The
  * change is signed, so no member can alter it. A member that misses it, because it was off, asks a seed at its next start and periodically.
  */
-import { withoutKeys, type ClusterState, type SignedState } from '../../base/certificates/cluster-state.ts'
-import type { Issuer } from '../../base/certificates/issuer.ts'
-import type { CodedLog } from '../../base/coded-log.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { withoutKeys, type ClusterState, type SignedState } from '../../credentials/certificates/cluster-state.ts'
+import type { Issuer } from '../../credentials/certificates/issuer.ts'
+import type { CodedLog } from '../../monitoring/coded-log.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import { isLimited } from '../../cluster/membership/member.ts'

@@ -7,11 +7,11 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import { z } from 'zod'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change, Reach, Records } from '../../cluster/records/records.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 import { memberLimits } from '../access/limits-schema.ts'
 
 /** The fixed tags and the limits of a machine. A full member that chooses all its tags has neither. */

@@ -1,8 +1,8 @@
 /** Tests of how a seed treats stopped members when it gives their names to new machines. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../base/testing/manual-clock.ts'
-import { Listeners } from '../../base/listeners.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
+import { Listeners } from '../../../system/listeners.ts'
 import { LiveFleet, type LiveFleetParts } from './live-fleet.ts'
 import type { MachineNames } from './machine-names.ts'
 

@@ -6,20 +6,20 @@
  * certificates of earlier holders then end. The gossip key stays, because nobody says that those machines were stolen.
  */
 import { z } from 'zod'
-import { fail } from '../../base/errors.ts'
-import { Queues } from '../../base/queues.ts'
+import { fail } from '../../../system/errors.ts'
+import { Queues } from '../../../system/queues.ts'
 import type { MemberStatus } from '../../cluster/membership/member.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Records } from '../../cluster/records/records.ts'
-import type { Issuer } from '../../base/certificates/issuer.ts'
-import { readKeyHolders } from '../../base/certificates/key-holders.ts'
-import type { MadeToken } from '../../base/certificates/token-log.ts'
+import type { Issuer } from '../../credentials/certificates/issuer.ts'
+import { readKeyHolders } from '../../credentials/certificates/key-holders.ts'
+import type { MadeToken } from '../../credentials/certificates/token-log.ts'
 import { claimsOf, makeClaim, quorum } from './claims.ts'
 import type { Claim, Rights } from './claims.ts'
 import { restoreMarkIn, givenIn, lastClaimIn, recordedRights, rightsChange, tagsChange } from './name-rights.ts'
-import type { LimitedMember } from '../../base/rights/member-limits.ts'
-import { CERTIFICATE_LIFETIME_MS } from '../../base/certificates/certificates.ts'
+import type { LimitedMember } from '../../credentials/rights/member-limits.ts'
+import { CERTIFICATE_LIFETIME_MS } from '../../credentials/certificates/certificates.ts'
 
 /** The running cluster, as a seed needs it to pass names on. */
 export interface Fleet {

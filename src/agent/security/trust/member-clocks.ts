@@ -1,5 +1,5 @@
 /** The call by which a node asks another for its wall clock, to judge the age of that node's events (docs/specs/14-access.md §7). */
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { nothing, time } from '../../cluster/calls/call-fields.ts'
 import { ifTooOld } from '../../cluster/calls/compat/unknown-calls.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'

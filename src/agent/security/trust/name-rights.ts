@@ -5,7 +5,7 @@
  * The holder's claim has the rights with which it joined. Other records of the name's subject add what happened later.
  */
 import { z } from 'zod'
-import type { MadeToken } from '../../base/certificates/token-log.ts'
+import type { MadeToken } from '../../credentials/certificates/token-log.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change } from '../../cluster/records/records.ts'

@@ -1,10 +1,10 @@
 /** A member's side of `polycast up`'s check: it tries the ports of the machine that asks, at the address in its own list of members. */
 import { swarmAddressOf } from '../../cluster/membership/member.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { GossipClient } from '../../cluster/gossip/gossip-client.ts'
 import type { AgentDataPlane } from '../../transfer/data-plane/data-plane-client.ts'
-import type { ClosedPort, ReachQuestion, ReachTrial } from '../../base/certificates/join-protocol.ts'
+import type { ClosedPort, ReachQuestion, ReachTrial } from '../../credentials/certificates/join-protocol.ts'
 import { TRUST_TRY_REACH } from './trust-messages.ts'
 
 /** The timeout for trying the ports. The trial has to end before the asker's conversation times out. */

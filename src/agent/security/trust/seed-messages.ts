@@ -1,9 +1,9 @@
 /** The calls by which a member becomes a seed, or stops being one (docs/specs/15-trust.md §7). */
 import { z } from 'zod'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
-import type { Enrolment } from '../../base/certificates/issuer.ts'
+import type { Enrolment } from '../../credentials/certificates/issuer.ts'
 import type { SignedSeedOrder } from './seed-order.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const nothing = z.object({})
 const enrolment = z.object({

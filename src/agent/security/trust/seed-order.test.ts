@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { createPrivateKey, createPublicKey, X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
-import { issue, makeAuthority, makeKey } from '../../base/certificates/certificates.ts'
-import type { Role } from '../../base/certificates/material.ts'
+import { issue, makeAuthority, makeKey } from '../../credentials/certificates/certificates.ts'
+import type { Role } from '../../credentials/certificates/material.ts'
 import { checkSeedOrder, signSeedOrder, type SignedSeedOrder } from './seed-order.ts'
 
 test('a seed takes only a fresh, unchanged order of an admin token, from the member where it was given', () => {

@@ -1,9 +1,9 @@
 /** Signs an order that only seeds carry out with an admin token, so that a plain member can pass it on (docs/specs/15-trust.md §7). */
 import { sign, verify, X509Certificate } from 'node:crypto'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Credential } from '../access/access-token.ts'
-import type { TrustMaterial } from '../../base/certificates/material.ts'
-import { PeerCheck } from '../../base/certificates/peer-check.ts'
+import type { TrustMaterial } from '../../credentials/certificates/material.ts'
+import { PeerCheck } from '../../credentials/certificates/peer-check.ts'
 
 export interface SeedOrder<Action extends string = 'add' | 'remove'> {
   readonly action: Action

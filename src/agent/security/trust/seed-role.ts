@@ -5,12 +5,12 @@
  * A crash in between leaves a seed without the key, which the next renewal brings back.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { tagsProblem, withSeedMark } from '../../cluster/membership/member.ts'
 import type { Records } from '../../cluster/records/records.ts'
 import type { Caller } from '../../transfer/data-plane/data-plane.ts'
-import type { Enrolment } from '../../base/certificates/issuer.ts'
+import type { Enrolment } from '../../credentials/certificates/issuer.ts'
 import type { CertificateRenewer } from './certificate-renewer.ts'
 import { keepEnrolment } from './secure-node.ts'
 import { SEED_STATUS, type SeedStatus } from './seed-messages.ts'

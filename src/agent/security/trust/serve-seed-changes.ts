@@ -1,5 +1,5 @@
 /** Answers the calls that change seeds. Most agents never get one, so the code behind them is loaded at its first use. */
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import type { Caller } from '../../transfer/data-plane/data-plane.ts'
 import type { SeedChanges } from './seed-changes.ts'

@@ -5,12 +5,12 @@
  * the machine's certificates and `forget --prune`, as retained values do.
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import type { Issuer } from '../../base/certificates/issuer.ts'
-import { readKeyHolders } from '../../base/certificates/key-holders.ts'
-import { asPolycastError, fail } from '../../base/errors.ts'
-import { AGAIN, retry } from '../../base/retry.ts'
-import { beyondLimits } from '../../base/rights/member-limits.ts'
-import { pause } from '../../base/waiting.ts'
+import type { Issuer } from '../../credentials/certificates/issuer.ts'
+import { readKeyHolders } from '../../credentials/certificates/key-holders.ts'
+import { asPolycastError, fail } from '../../../system/errors.ts'
+import { AGAIN, retry } from '../../../system/retry.ts'
+import { beyondLimits } from '../../credentials/rights/member-limits.ts'
+import { pause } from '../../../system/waiting.ts'
 import { TRUST_KEY, TRUST_SIGNS, type KeyAnswer } from '../../cluster/calls/key-calls.ts'
 import type { Member } from '../../cluster/membership/member.ts'
 import { valueOf, type Subject } from '../../cluster/records/record.ts'

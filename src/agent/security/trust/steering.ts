@@ -3,9 +3,9 @@
  * A member that may not carry one out passes it on to a seed, if it was given with an admin token.
  */
 import { z } from 'zod'
-import type { TrustMaterial } from '../../base/certificates/material.ts'
-import { isPolycastError } from '../../base/errors.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { TrustMaterial } from '../../credentials/certificates/material.ts'
+import { isPolycastError } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Calls } from '../../cluster/calls/member-calls.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import { keyReport, type KeyReport } from '../../cluster/gossip/gossip-schemas.ts'

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { fail } from '../../base/errors.ts'
-import type { StandingEvent } from '../../base/rights/member-limits.ts'
+import { fail } from '../../../system/errors.ts'
+import type { StandingEvent } from '../../credentials/rights/member-limits.ts'
 import { TagGate, type TagGateParts } from './tag-gate.ts'
 
 const OPENED = {

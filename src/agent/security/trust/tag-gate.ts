@@ -2,8 +2,8 @@
  * Holds the events of a limited member's new standing link until the seed has looked up its tags (docs/specs/22-outbound.md §7).
  * The member's certificate may be older than the last change of them, and a thief would not renew it.
  */
-import { asPolycastError } from '../../base/errors.ts'
-import type { LimitedMember, StandingEvent } from '../../base/rights/member-limits.ts'
+import { asPolycastError } from '../../../system/errors.ts'
+import type { LimitedMember, StandingEvent } from '../../credentials/rights/member-limits.ts'
 
 /** A member sends its hello and the events of its last minute before it is welcomed. A link with more than this is closed. */
 const MAX_HELD_BYTES = 4 * 1024 * 1024

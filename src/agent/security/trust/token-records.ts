@@ -1,7 +1,7 @@
 /** The record that holds a token's terms (docs/specs/17-records.md §7). */
 import { z } from 'zod'
-import { ROLES } from '../../base/certificates/material.ts'
-import type { MadeToken } from '../../base/certificates/token-log.ts'
+import { ROLES } from '../../credentials/certificates/material.ts'
+import type { MadeToken } from '../../credentials/certificates/token-log.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Subject } from '../../cluster/records/record.ts'
 import type { Change } from '../../cluster/records/records.ts'

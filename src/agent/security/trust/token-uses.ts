@@ -5,16 +5,16 @@
  * in five minutes for each token. A request never waits for the report.
  */
 import { z } from 'zod'
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { remember } from '../../../core/lib/remember.ts'
-import { rendezvousOrder } from '../../base/rendezvous.ts'
-import { asPolycastError } from '../../base/errors.ts'
+import { rendezvousOrder } from '../../cluster/membership/rendezvous.ts'
+import { asPolycastError } from '../../../system/errors.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Calls, ServiceLog } from '../../cluster/calls/member-calls.ts'
 import { valueOf } from '../../cluster/records/record.ts'
 import type { Records } from '../../cluster/records/records.ts'
-import type { MadeToken } from '../../base/certificates/token-log.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { MadeToken } from '../../credentials/certificates/token-log.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const TOKEN_USED = nodeCall('trust.used', z.object({ serial: z.string().regex(/^[0-9a-f]{1,40}$/) }), z.object({}))
 

@@ -1,11 +1,11 @@
 /** The shapes of tokens, revocations and authorities in the HTTP API. All other code imports only the types. */
 import { z } from 'zod'
 import { LIMIT_FIELDS, memberLimits, services } from '../access/limits-schema.ts'
-import { ROLES } from '../../base/certificates/material.ts'
-import type { ListedToken } from '../../base/certificates/token-log.ts'
-import { optional, text, time } from '../../base/api-fields.ts'
-import { answer, request } from '../../base/named-objects.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import { ROLES } from '../../credentials/certificates/material.ts'
+import type { ListedToken } from '../../credentials/certificates/token-log.ts'
+import { optional, text, time } from '../../schemas/api-fields.ts'
+import { answer, request } from '../../schemas/named-objects.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const name = text.regex(/^[A-Za-z0-9._-]{1,128}$/)
 const role = z.enum(ROLES)

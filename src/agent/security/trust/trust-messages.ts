@@ -1,11 +1,11 @@
 /** The calls of a secured cluster's trust, with their params and results (docs/specs/15-trust.md). */
 import { z } from 'zod'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
-import type { Admission, Application } from '../../base/certificates/issuer.ts'
-import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../../base/certificates/join-protocol.ts'
-import { ROLES } from '../../base/certificates/material.ts'
+import type { Admission, Application } from '../../credentials/certificates/issuer.ts'
+import { ADMIT, TRY_REACH, type ReachQuestion, type ReachTrial } from '../../credentials/certificates/join-protocol.ts'
+import { ROLES } from '../../credentials/certificates/material.ts'
 import { memberLimits } from '../access/limits-schema.ts'
-import type { Inferred } from '../../base/inferred.ts'
+import type { Inferred } from '../../schemas/inferred.ts'
 
 const names = z.array(z.string())
 

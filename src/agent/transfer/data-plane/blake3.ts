@@ -5,7 +5,7 @@
  * although it has to be decoded: a chunk of 16 KiB takes a fifth less CPU (docs/decisions/0006-speed.md).
  */
 import { HASH_BYTES } from '../../../core/content/primitives.ts'
-import { blake3UrlSafeBase64 } from '../../base/blake-hash.ts'
+import { blake3UrlSafeBase64 } from '../../../system/native/blake-hash.ts'
 
 const decoded = new Uint8Array(new ArrayBuffer(HASH_BYTES))
 const decoder = Buffer.from(decoded.buffer)

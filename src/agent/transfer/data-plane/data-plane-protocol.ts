@@ -1,17 +1,17 @@
 /** The settings of the data plane's thread, and the calls that it may make to the main thread. Its own calls are those of `DataNode`. */
 import type { Priority } from '../../../core/lib/priority.ts'
-import type { LogFunction } from '../../base/coded-log.ts'
-import type { ThreadClaims } from '../../base/memory/thread-claims.ts'
+import type { LogFunction } from '../../monitoring/coded-log.ts'
+import type { ThreadClaims } from '../../../system/memory/thread-claims.ts'
 import type { RateMode } from '../../../core/multicast/packets/session-types.ts'
-import type { TrustMaterial } from '../../base/certificates/material.ts'
+import type { TrustMaterial } from '../../credentials/certificates/material.ts'
 import type { StoreLimits } from '../store/contract.ts'
 import type { RangeSettings } from '../sources/ranges/range-reader.ts'
 import type { Caller } from './plane-types.ts'
 import type { SavedState } from './rest/saved-state.ts'
-import type { StandingEvent } from '../../base/rights/member-limits.ts'
+import type { StandingEvent } from '../../credentials/rights/member-limits.ts'
 import type { ProxySettings } from '../sources/proxies/proxy.ts'
 import { outboundAddress } from '../../../core/lib/outbound-address.ts'
-import { formatAddress } from '../../base/addresses.ts'
+import { formatAddress } from '../../../system/network/addresses.ts'
 
 /** The settings that the worker starts with. */
 export interface WorkerOptions {

@@ -3,7 +3,7 @@
  * service chooses the receivers of a delivery. The swarm moves the bytes, and runs behind this interface in a worker thread.
  */
 
-import type { Methods } from '../../base/threads/forwarder.ts'
+import type { Methods } from '../../../system/threads/forwarder.ts'
 import type { AgentDataPlane } from './data-plane-client.ts'
 import type { StoreOperations } from './store-operations.ts'
 

@@ -1,5 +1,5 @@
 /** The entry of the data plane's thread. */
-import { serveThread } from '../../base/threads/serve-thread.ts'
+import { serveThread } from '../../../system/threads/serve-thread.ts'
 import { DataNode } from './data-node.ts'
 import type { DataNodeOwner, NodeSettings } from './data-plane-protocol.ts'
 

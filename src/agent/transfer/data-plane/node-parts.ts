@@ -1,8 +1,8 @@
 /** The parts of a data node that most of its other parts need. `DataNode` makes them. */
-import type { LogFunction } from '../../base/coded-log.ts'
-import type { Budget } from '../../base/memory/memory-budget.ts'
-import type { DataPlaneStats } from '../../base/monitoring/metrics.ts'
-import type { Clock } from '../../base/time/clock.ts'
+import type { LogFunction } from '../../monitoring/coded-log.ts'
+import type { Budget } from '../../../system/memory/memory-budget.ts'
+import type { DataPlaneStats } from '../../monitoring/metrics.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Store } from '../store/contract.ts'
 import type { WorkerOptions } from './data-plane-protocol.ts'
 import type { LinkCalls } from './links/link-calls.ts'

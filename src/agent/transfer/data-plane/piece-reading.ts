@@ -3,11 +3,11 @@
  * time, into buffers that go round between the threads.
  */
 import { copyBytes } from '../../../core/lib/bytes.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import type { StoredContent } from '../store/contract.ts'
 import { chunksOf } from '../store/verification.ts'
-import { handOver } from '../../base/threads/thread-port.ts'
-import { affordable } from '../../base/process-limits.ts'
+import { handOver } from '../../../system/threads/thread-port.ts'
+import { affordable } from '../../../system/memory/process-limits.ts'
 import { MIN_LANE_CONTENT_BYTES } from './lanes/content-lanes.ts'
 import type { LaneLease, LanePool } from './lanes/lane-pool.ts'
 import type { LanePiece } from './lanes/thread/lane-piece.ts'

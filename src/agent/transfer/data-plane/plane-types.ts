@@ -2,8 +2,8 @@
 import type { Allowing } from '../../../core/lib/hazards/hazard-table.ts'
 import type { Priority, Yielding } from '../../../core/lib/priority.ts'
 import type { SourceTls } from '../sources/source-tls.ts'
-import type { MemberLimits } from '../../base/rights/member-limits.ts'
-import type { SourceChoice } from '../../base/source-choice.ts'
+import type { MemberLimits } from '../../credentials/rights/member-limits.ts'
+import type { SourceChoice } from '../../../outputs/source-choice.ts'
 import type { Listing, SignObjects } from '../sources/kinds/listed-source.ts'
 
 /** All that a node needs in order to fetch a content. It holds no credential of the source. */

@@ -1,9 +1,9 @@
 /** Gives a dry run the answers that the store gives a real output. A dry run works in the main thread, where the store is not open. */
 import type { PreviewHost } from '../../../outputs/dry-run/preview.ts'
-import { isWithin } from '../../../outputs/disk/directory.ts'
-import { realPath } from '../../../outputs/native-path.ts'
+import { isWithin } from '../../../system/files/directory.ts'
+import { realPath } from '../../../system/files/native-path.ts'
 import { isSameDisk, writableBytes } from '../store/space/free-space.ts'
-import { isAgentState } from '../../base/files/data-files.ts'
+import { isAgentState } from '../store/disk/data-files.ts'
 import { contentsDirectoryOf } from '../store/store-claim.ts'
 import type { DataPlane } from './data-plane.ts'
 

@@ -1,8 +1,8 @@
 /** The operations on the contents of this node's store. Each public method is also one of `DataPlane`, in the main thread. */
 import { MIN_ENTRY_BYTES, TREE_HEAD_BYTES } from '../../../core/content/tree.ts'
-import { maxEntriesInMemory, requireMemoryFor } from '../../base/directory-memory.ts'
-import { unlessAborted } from '../../base/waiting.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
+import { maxEntriesInMemory, requireMemoryFor } from '../../../system/memory/directory-memory.ts'
+import { unlessAborted } from '../../../system/waiting.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
 import type { Store, StoredContent } from '../store/contract.ts'
 import { readEntryCount } from './entry-count.ts'
 import { requireRoom } from '../store/space/free-space.ts'
@@ -17,7 +17,7 @@ import { pieceEnds, readPiece, type PieceRequest } from './piece-reading.ts'
 import { collectLists } from './publishing/list-garbage.ts'
 import type { TransferWaits } from './meters/transfer-waits.ts'
 import type { TransferFacts } from './meters/transfer-facts.ts'
-import { Forwarder } from '../../base/threads/forwarder.ts'
+import { Forwarder } from '../../../system/threads/forwarder.ts'
 
 type StoreOperationsHost = TransferParts & { readonly waits: TransferWaits; readonly lanes: LanePool }
 

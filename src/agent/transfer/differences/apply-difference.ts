@@ -4,7 +4,7 @@ import { decodeGroupHeader, MAGIC_BYTES, PART_SIZE_BYTES, PARTS } from '../../..
 import { DifferenceReader } from '../../../core/differences/difference-reader.ts'
 import { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
 import { equalBytes } from '../../../core/lib/bytes.ts'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ANY_FORM, GZIP_FORM, TAR_FORM, type BlobPiece } from './difference-forms.ts'
 import { OlderBlob, type Scratch } from './older-blob.ts'

@@ -2,7 +2,7 @@
 import { BlobSplitter } from '../../../core/differences/blob-splitter.ts'
 import type { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
 import type { BlobKind, Section, UnfitReason } from '../../../core/differences/section.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 
 /** The ends of error messages. "The older one" or "the newer one" goes before them. */
 const REASONS: Readonly<Record<UnfitReason, string>> = {

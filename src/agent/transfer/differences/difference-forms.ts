@@ -8,7 +8,7 @@ import { ANY_MAGIC, GZIP_MAGIC, TAR_MAGIC } from '../../../core/differences/diff
 import type { BlobKind } from '../../../core/differences/section.ts'
 import { isTar, storedBytes, TAR_HEADER_BYTES, tarBytesIn, tarOffset, TarStorer } from '../../../core/differences/stored-tar.ts'
 import { copyBytes } from '../../../core/lib/bytes.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 
 type Pieces = AsyncIterable<Uint8Array>

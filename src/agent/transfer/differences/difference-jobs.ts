@@ -1,6 +1,6 @@
 /** The jobs of a thread for differences between layers. A job reads its inputs as they come, and makes pieces only as they are wanted. */
-import { onAbort } from '../../base/waiting.ts'
-import { handOver } from '../../base/threads/thread-port.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { handOver } from '../../../system/threads/thread-port.ts'
 import { applyDifference } from './apply-difference.ts'
 import { RingReader } from './byte-ring.ts'
 import type { BlobPiece } from './difference-forms.ts'

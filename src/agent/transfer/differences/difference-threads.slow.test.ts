@@ -7,7 +7,7 @@ import { brotliCompressSync, constants, gzipSync } from 'node:zlib'
 import { PART_SIZE_BYTES, PARTS } from '../../../core/differences/difference-format.ts'
 import { rebuilt, someFiles, tarOf } from '../../../core/differences/testing/tar-fixture.ts'
 import { Random } from '../../../core/lib/random.ts'
-import { MemoryBudget } from '../../base/memory/memory-budget.ts'
+import { MemoryBudget } from '../../../system/memory/memory-budget.ts'
 import { DifferenceThreads, type BlobPiece } from './difference-threads.ts'
 
 const files = someFiles(new Random(1), 300, 30_000)

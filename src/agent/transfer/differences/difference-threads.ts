@@ -8,10 +8,10 @@
  *
  * A job does not wait for memory. The transfer that it serves holds some already, and can do without a difference.
  */
-import { fail } from '../../base/errors.ts'
-import { processBudget, type Budget } from '../../base/memory/memory-budget.ts'
-import { Reservation } from '../../base/memory/reservation.ts'
-import { memoryBytes } from '../../base/process-limits.ts'
+import { fail } from '../../../system/errors.ts'
+import { processBudget, type Budget } from '../../../system/memory/memory-budget.ts'
+import { Reservation } from '../../../system/memory/reservation.ts'
+import { memoryBytes } from '../../../system/memory/process-limits.ts'
 import type { BlobPiece } from './difference-forms.ts'
 import { JobThread } from './job-thread.ts'
 import type { Scratch } from './older-blob.ts'

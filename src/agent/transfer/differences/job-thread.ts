@@ -3,8 +3,8 @@
  * its inputs only as fast as it uses them, and works only a few pieces ahead.
  */
 import { Worker } from 'node:worker_threads'
-import { onAbort } from '../../base/waiting.ts'
-import { OnDemandThread } from '../../base/threads/on-demand-thread.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { OnDemandThread } from '../../../system/threads/on-demand-thread.ts'
 import type { BlobPiece } from './difference-forms.ts'
 import { newRing, RingWriter } from './byte-ring.ts'
 import type { Scratch } from './older-blob.ts'

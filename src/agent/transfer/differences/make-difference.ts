@@ -5,7 +5,7 @@ import { encodeGroupHeader, MAGIC_BYTES } from '../../../core/differences/differ
 import { DifferenceKernel } from '../../../core/differences/difference-kernel.ts'
 import { isTar, TAR_HEADER_BYTES } from '../../../core/differences/stored-tar.ts'
 import { formatBytes } from '../../../core/lib/quantities.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 import { ANY_FORM, GZIP_FORM, TAR_FORM, type DifferenceForm } from './difference-forms.ts'
 import { blobSections } from './blob-sections.ts'

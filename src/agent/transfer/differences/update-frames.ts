@@ -5,7 +5,7 @@
  *   frame  = u8 kind, u32 length, bytes      0 a sign of life, 1 the ranges of the next slice, 2 a piece of that slice's difference
  */
 import { decodeSlice, encodeSlice, type Slice } from '../../../core/differences/changed-parts.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { ByteReader } from './byte-reader.ts'
 
 const [ALIVE, SLICE, PIECE] = [0, 1, 2]

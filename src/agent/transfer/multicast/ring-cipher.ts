@@ -7,7 +7,7 @@
 import { hkdfSync } from 'node:crypto'
 import { NONCE_BYTES, type Keyring } from '../../../core/gossip/codec/keyring.ts'
 import { concatBytes, toHex } from '../../../core/lib/bytes.ts'
-import { aesGcm, randomNonce } from '../../base/keys/gossip-cipher.ts'
+import { aesGcm, randomNonce } from '../../credentials/keys/gossip-cipher.ts'
 
 /** Derives a key for one purpose from a gossip key. */
 export function derivedKey(key: Uint8Array, info: string, bytes: number): Uint8Array {

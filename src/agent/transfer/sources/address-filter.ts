@@ -9,7 +9,7 @@ import type { LookupAddress } from 'node:dns'
 import { lookup } from 'node:dns/promises'
 import { BlockList, isIP } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import { isLoopback, isUnspecified } from '../../base/addresses.ts'
+import { isLoopback, isUnspecified } from '../../../system/network/addresses.ts'
 import { isListed } from './proxies/host-matching.ts'
 import { bareHost, portOf } from './location.ts'
 

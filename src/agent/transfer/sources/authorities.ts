@@ -7,11 +7,11 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import path from 'node:path'
 import { createSecureContext, getCACertificates, rootCertificates, type SecureContext } from 'node:tls'
-import { fail } from '../../base/errors.ts'
-import { explainError } from '../../base/errno.ts'
+import { fail } from '../../../system/errors.ts'
+import { explainError } from '../../../system/errno.ts'
 import { remember } from '../../../core/lib/remember.ts'
 import type { SourceTls } from './source-tls.ts'
-import { lenientTextOf } from '../../base/files/text-file.ts'
+import { lenientTextOf } from '../../../system/files/text-file.ts'
 
 /** Where to find authorities beside Node's own. */
 export interface AuthorityOptions {

@@ -1,6 +1,6 @@
 /** Turns the abort of an AbortSignal into a PolycastError. */
-import { onAbort } from '../../base/waiting.ts'
-import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { fail, isPolycastError, type PolycastError } from '../../../system/errors.ts'
 
 /** The error for an aborted signal: its reason where that is a PolycastError, else `cancelled`. */
 export function cancelledBy(signal: AbortSignal): PolycastError {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from './http-source.ts'
 import { proxySettings } from './proxies/proxy.ts'
 import { CERTIFICATE } from './testing/certificate.ts'

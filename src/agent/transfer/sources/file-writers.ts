@@ -7,9 +7,9 @@ import * as fs from 'node:fs'
 import { constants } from 'node:os'
 import { basename } from 'node:path'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
-import { openForWriting, seesAllPrograms } from '../../../outputs/disk/open-files.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
-import { fromCLibrary } from '../../base/files/c-library.ts'
+import { openForWriting, seesAllPrograms } from '../../../system/files/open-files.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
+import { fromCLibrary } from '../../../system/native/c-library.ts'
 import { unwatched, type Watched } from './watched-call.ts'
 
 /** `unknown`: no writer was found, but there may be one that this process cannot see. */

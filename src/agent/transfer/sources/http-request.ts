@@ -3,13 +3,13 @@
  * timeout on every wait. http-source.ts interprets the answer and decides on retries.
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from 'node:http'
-import { onAbort } from '../../base/waiting.ts'
-import { errnoOf } from '../../base/errno.ts'
-import { fail, type PolycastError } from '../../base/errors.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { errnoOf } from '../../../system/errno.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import { cancelledBy } from './cancel.ts'
 import { wayThrough, type Connections } from './connections.ts'
 import { decodePercent, redirectTarget, showUrl } from './location.ts'
-import { explainFailure } from '../../base/network/connection-failure.ts'
+import { explainFailure } from '../../../system/network/connection-failure.ts'
 import { sourceFailure, TransientError } from './network-failure.ts'
 import type { Proxy } from './proxies/proxy.ts'
 

@@ -12,9 +12,9 @@
  *
  * It is neither a cache nor a browser: it keeps no cookies, and stores a content coding without decoding it.
  */
-import { Blake3Hasher } from '../../base/blake-hash.ts'
-import { onAbort } from '../../base/waiting.ts'
-import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
+import { Blake3Hasher } from '../../../system/native/blake-hash.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { fail, isPolycastError, type PolycastError } from '../../../system/errors.ts'
 import { allowAllButMetadata, type AllowAddress } from './address-filter.ts'
 import { trustedAuthorities } from './authorities.ts'
 import { Connections, refusalOf, type ConnectionOptions } from './connections.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../../core/lib/random.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { createHttpSource } from './http-source.ts'
 import { readAll, testBytes } from './testing/source-conformance.ts'
 import { answer, serve, UnrulyServer, type Handler, type Served } from './testing/unruly-server.ts'

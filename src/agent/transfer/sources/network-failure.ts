@@ -1,6 +1,6 @@
 /** Failures on the way to a source: which of them are worth a retry, and how they are worded. */
-import { fail, isPolycastError, type PolycastError } from '../../base/errors.ts'
-import { explainFailure } from '../../base/network/connection-failure.ts'
+import { fail, isPolycastError, type PolycastError } from '../../../system/errors.ts'
+import { explainFailure } from '../../../system/network/connection-failure.ts'
 import { AddressRefusedError } from './address-filter.ts'
 
 /** A failure that a retry may overcome, such as a network fault or a server that restarts. */

@@ -10,8 +10,8 @@
  */
 import { setMaxListeners } from 'node:events'
 import { remember } from '../../../core/lib/remember.ts'
-import type { Clock } from '../../base/time/clock.ts'
-import { pause, unlessAborted, within } from '../../base/waiting.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { pause, unlessAborted, within } from '../../../system/waiting.ts'
 import { Connections, type ConnectionOptions } from './connections.ts'
 import { getOnce } from './http-request.ts'
 

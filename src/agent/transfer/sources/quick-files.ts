@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
 import type { ReadableFile } from './steady-file.ts'
 import { unwatched, type Watched } from './watched-call.ts'
 

@@ -1,8 +1,8 @@
 /** The retries of every kind of source: the pause before each, and the point at which a fetch gives up. */
 import type { IncomingHttpHeaders } from 'node:http'
-import { fail } from '../../base/errors.ts'
-import { awakeClock, type Clock } from '../../base/time/clock.ts'
-import { pause } from '../../base/waiting.ts'
+import { fail } from '../../../system/errors.ts'
+import { awakeClock, type Clock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import { throwIfCancelled } from './cancel.ts'
 import { sourceFailure, TransientError } from './network-failure.ts'
 

@@ -8,8 +8,8 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs'
 import { carriedBits } from '../../../core/content/tree.ts'
-import { groupBitsOf } from '../../../outputs/disk/extended-attributes.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { groupBitsOf } from '../../../system/files/extended-attributes.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
 
 /** The first bytes of a script, and of an ELF file. */
 const PROGRAM_HEADS = ['#!', '\x7fELF']

@@ -4,7 +4,7 @@
  * An engine may ask for a hundred layers at once, and each fetch that finds no free connection makes one. So fetches take turns. A slow
  * source must not hold up the waiting ones, so one more is let in at short intervals.
  */
-import type { Clock } from '../../base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { Connections } from './connections.ts'
 import { openConnections, type HttpSourceOptions } from './http-source.ts'
 

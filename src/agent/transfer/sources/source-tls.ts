@@ -1,9 +1,9 @@
 /** Starts TLS on a connection to a source or a proxy. It checks the other end's certificate, and names the authority if that is unknown. */
 import type { Socket } from 'node:net'
 import { connect, type ConnectionOptions, type SecureContext, type TLSSocket } from 'node:tls'
-import { serverNameOf } from '../../base/addresses.ts'
-import { explainFailure, isPlainText } from '../../base/network/connection-failure.ts'
-import { unlessAborted } from '../../base/waiting.ts'
+import { serverNameOf } from '../../../system/network/addresses.ts'
+import { explainFailure, isPlainText } from '../../../system/network/connection-failure.ts'
+import { unlessAborted } from '../../../system/waiting.ts'
 import type { ProxySettings } from './proxies/proxy.ts'
 
 /** The TLS settings of one source. They also apply where it redirects to, as with container engines, but not to proxies. */

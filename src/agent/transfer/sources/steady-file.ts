@@ -10,7 +10,7 @@
 import { readSync, type BigIntStats } from 'node:fs'
 import { crc32 } from 'node:zlib'
 import type { FileStamp } from '../../../outputs/disk/looks.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { isClosed } from './file-writers.ts'
 import { stampOf, type SourceFile } from './source-file.ts'
 

@@ -6,11 +6,11 @@
 import { basename, dirname } from 'node:path'
 import { clearLock } from '../../../outputs/locks/destination-lock.ts'
 import { isLockName } from '../../../outputs/stage-name.ts'
-import { errnoOf, isDiskFault, unlessNoSpace } from '../../base/errno.ts'
+import { errnoOf, isDiskFault, unlessNoSpace } from '../../../system/errno.ts'
 import type { JournalRecord } from './journal.ts'
 import type { OutputHost } from '../../../outputs/job.ts'
 import { clearAside } from './store-output.ts'
-import { findHung } from '../../../outputs/mounts/hung-disks.ts'
+import { findHung } from '../../../system/mounts/hung-disks.ts'
 
 /** Records the asides of one output, so that the next start can remove the leftovers of a crash. */
 type AsideLog = Pick<OutputHost, 'begin' | 'end'>

@@ -1,6 +1,6 @@
 /** A content as its reader, its output and its sync see it. stored-content.ts implements it. */
 import type { Manifest } from '../../../core/content/manifest.ts'
-import type { PolycastError } from '../../base/errors.ts'
+import type { PolycastError } from '../../../system/errors.ts'
 import type { ContentPages } from './content-pages.ts'
 import type { ContentFollower, StoredContent } from './contract.ts'
 import type { ContentLabel } from './disk/manifest-file.ts'

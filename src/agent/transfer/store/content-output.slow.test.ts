@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { until } from '../../base/testing/test-time.ts'
+import { until } from '../../../system/testing/test-time.ts'
 import { MIN_EARLY_FILE_BYTES } from './content-output.ts'
 import { fastDirectory, makeEvenSample, mountDisk, openSample, partsOf } from './testing/store-fixture.ts'
 

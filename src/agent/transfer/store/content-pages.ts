@@ -1,13 +1,13 @@
 /**
  * Follows the writes and reads of one content, whichever thread makes them. It has the data file allocated ahead (allocation.ts) and
- * written back early (base/write-back.ts). Of a content that is large against the memory, only the recently used part stays cached.
+ * written back early (system/files/write-back.ts). Of a content that is large against the memory, only the recently used part stays cached.
  * That holds for the data file and for the files of the machine that have the bytes, such as the file that is being sent.
  */
 import { LIVE_MEDIA_TYPE } from '../../../core/content/limits.ts'
-import { fromErrno } from '../../base/errno.ts'
-import type { FileCalls } from '../../base/files/file-calls.ts'
-import { memoryBytes } from '../../base/process-limits.ts'
-import { isLargeForMemory, WINDOW_BYTES, WriteBack } from '../../base/files/write-back.ts'
+import { fromErrno } from '../../../system/errno.ts'
+import type { FileCalls } from '../../../system/files/file-calls.ts'
+import { memoryBytes } from '../../../system/memory/process-limits.ts'
+import { isLargeForMemory, WINDOW_BYTES, WriteBack } from '../../../system/files/write-back.ts'
 import { Allocation } from './space/allocation.ts'
 import type { ContentState } from './content-state.ts'
 

@@ -3,7 +3,7 @@
  * content id, when it is sealed.
  */
 import { addTo, removeFrom } from '../../../core/lib/multimaps.ts'
-import { fail } from '../../base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Content } from './stored-content.ts'
 
 const MIN_PREFIX_DIGITS = 8

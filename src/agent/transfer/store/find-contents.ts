@@ -5,7 +5,7 @@
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { errorCode } from '../../../core/lib/unknown-values.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { closeFile, openFile, randomName } from './disk/files.ts'
 import { CONTENT_NAME, TRASH_NAME } from './space/garbage.ts'
 import type { ContentRecord, FileStamp, JournalState } from './journal.ts'

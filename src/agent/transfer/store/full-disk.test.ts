@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { fill, hash, makeAuthor, makeSample, mountDisk, openSample, partsOf, put, randomBytes } from './testing/store-fixture.ts'
 
 const NO_SPACE = (error: unknown): boolean => isPolycastError(error, 'no-space')

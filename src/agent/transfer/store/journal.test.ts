@@ -2,9 +2,9 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { openJournal, readJournal, type Journal, STORE_VERSION, type ContentRecord, type JournalRecord } from './journal.ts'
-import { decodeRecords, encodeRecord } from '../../base/files/file-framing.ts'
+import { decodeRecords, encodeRecord } from '../../../system/files/file-framing.ts'
 import { temporaryDirectory } from './testing/store-fixture.ts'
 
 function record(id: string, more: Partial<ContentRecord> = {}): JournalRecord {

@@ -3,17 +3,17 @@
  * Bytes and manifests are not in it. They lie in each content's own directory and are proved by their hashes. So a store whose journal is
  * lost finds its contents again and verifies them, but has forgotten the pins.
  *
- *   file    record*            (base/file-framing.ts)
+ *   file    record*            (system/files/file-framing.ts)
  *   record  JSON, one of `JournalRecord`; the first is `store`; `content` replaces all earlier records of that content
  *
- * At the start the journal is replayed, and rewritten unless it is short and exact. base/record-log.ts does the writing.
+ * At the start the journal is replayed, and rewritten unless it is short and exact. system/files/record-log.ts does the writing.
  */
 import { dirname } from 'node:path'
 import { isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
-import { fromErrno } from '../../base/errno.ts'
-import { decodeRecords, encodeRecord, STORE_FRAMING } from '../../base/files/file-framing.ts'
-import { RecordLog } from '../../base/files/record-log.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
+import { fromErrno } from '../../../system/errno.ts'
+import { decodeRecords, encodeRecord, STORE_FRAMING } from '../../../system/files/file-framing.ts'
+import { RecordLog } from '../../../system/files/record-log.ts'
 import type { ImageUse } from './space/eviction-order.ts'
 import { readIfThere } from './disk/files.ts'
 

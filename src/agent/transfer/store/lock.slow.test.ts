@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { lockDirectory, type LockOptions } from './lock.ts'
 import { temporaryDirectory } from './testing/store-fixture.ts'
 

@@ -23,8 +23,8 @@ import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorCode, isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
-import { fail } from '../../base/errors.ts'
-import { readSystemFile } from '../../base/process-limits.ts'
+import { fail } from '../../../system/errors.ts'
+import { readSystemFile } from '../../../system/memory/process-limits.ts'
 import { readIfThere } from './disk/files.ts'
 
 /** The holder of a lock, in enough detail to tell whether it still runs. */

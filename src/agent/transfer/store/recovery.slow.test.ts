@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Manifest } from '../../../core/content/manifest.ts'
 import { sampled, sampleOf } from '../../../core/lib/testing/sampling.ts'
-import { decodeRecords } from '../../base/files/file-framing.ts'
+import { decodeRecords } from '../../../system/files/file-framing.ts'
 import {
   copyDataDirectory,
   hash,

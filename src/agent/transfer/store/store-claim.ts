@@ -1,7 +1,7 @@
 /** Holds a data directory for a store that is opened only when it is needed, perhaps many times and in other threads. */
 import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
-import { fromErrno } from '../../base/errno.ts'
+import { fromErrno } from '../../../system/errno.ts'
 import { openJournal, readJournal } from './journal.ts'
 import { lockDirectory, type DirectoryLock, type LockOptions } from './lock.ts'
 

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { Random } from '../../../core/lib/random.ts'
 import { casesOf, sampled } from '../../../core/lib/testing/sampling.ts'
-import { isPolycastError } from '../../base/errors.ts'
+import { isPolycastError } from '../../../system/errors.ts'
 import { diskBytes } from './space/garbage.ts'
 import {
   copyDataDirectory,

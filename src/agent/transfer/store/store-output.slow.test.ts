@@ -3,9 +3,9 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { koffi, readableBy } from '../../../outputs/testing/attributes.ts'
-import { fail, isPolycastError } from '../../base/errors.ts'
-import { encodeRecord } from '../../base/files/file-framing.ts'
-import { RecordLog } from '../../base/files/record-log.ts'
+import { fail, isPolycastError } from '../../../system/errors.ts'
+import { encodeRecord } from '../../../system/files/file-framing.ts'
+import { RecordLog } from '../../../system/files/record-log.ts'
 import { Handover } from './placed/handover.ts'
 import {
   makeSample,

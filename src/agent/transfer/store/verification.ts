@@ -6,7 +6,7 @@
 import type { Manifest } from '../../../core/content/manifest.ts'
 import { appendTo } from '../../../core/lib/multimaps.ts'
 import { forEachOf } from '../../../outputs/parallel.ts'
-import { asPolycastError, isPolycastError } from '../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../system/errors.ts'
 
 /** A place that may have a content's bytes: the store's data file, or files of the machine. */
 export interface ByteSource {

@@ -22,8 +22,8 @@ export async function claim(secret: string, name: string): Promise<number> {
 export async function keepTokens(context: Context, names: { readonly seeds: string; readonly nodes: string }): Promise<void> {
   await mustBeInPod()
   const [{ Issuer }, { authorityHash, readJoinToken }, { findDataDirectory }] = await Promise.all([
-    import('../../../agent/base/certificates/issuer.ts'),
-    import('../../../agent/base/certificates/join-token.ts'),
+    import('../../../agent/credentials/certificates/issuer.ts'),
+    import('../../../agent/credentials/certificates/join-token.ts'),
     import('../../../agent/operations/config/load.ts'),
   ])
   const { api, interrupted: signal } = context

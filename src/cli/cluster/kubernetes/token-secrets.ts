@@ -5,7 +5,7 @@
  * The seeds' secret also decides which cluster counts. While it has no token, one seed may claim it and create a cluster. Each write names
  * the version that was read, so only one of two seeds succeeds.
  */
-import type { ListedToken } from '../../../agent/base/certificates/token-log.ts'
+import type { ListedToken } from '../../../agent/credentials/certificates/token-log.ts'
 import type { NewToken, TokenOrder } from '../../../agent/security/trust/trust-api.ts'
 
 /** `token`, `id` and `authority` describe a token. `founder` is the seed that may create the cluster. */

@@ -13,8 +13,8 @@ const ANSWER_MS = 2000
 export async function refuseHiddenWriters(context: Context, order: SendOrder): Promise<void> {
   if (!(await isAgentOtherUser(context))) return
   const [{ hasWriterBelow }, { pathsOf }, { openLocal }] = await Promise.all([
-    import('../../../outputs/disk/open-files.ts'),
-    import('../../../agent/base/source-choice.ts'),
+    import('../../../system/files/open-files.ts'),
+    import('../../../outputs/source-choice.ts'),
     import('./local-source.ts'),
   ])
   if (!hasWriterBelow(pathsOf(order.source, order))) return

@@ -16,7 +16,7 @@ export async function openLocal(context: Context, order: SendOrder): Promise<Loc
     import('../../../agent/transfer/data-plane/uploads/upload-source.ts'),
     import('../../../agent/deliveries/orders/sending/order-choice.ts'),
     import('../../../agent/deliveries/orders/uploading/found-path.ts'),
-    import('../../../agent/base/keys/own-secrets.ts'),
+    import('../../../agent/credentials/keys/own-secrets.ts'),
     import('../../../agent/transfer/sources/open-sources.ts'),
   ])
   const { source: path, placing } = order

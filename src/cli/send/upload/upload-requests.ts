@@ -1,6 +1,6 @@
 /** The requests of an upload. They outlast lost connections, restarts of the agent, and an agent that is busy with other uploads. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { onAbort } from '../../../agent/base/waiting.ts'
+import { onAbort } from '../../../system/waiting.ts'
 import { Absence } from '../../client/agent-absence.ts'
 import type { Request } from '../../client/api-client.ts'
 import type { Context } from '../../client/context.ts'

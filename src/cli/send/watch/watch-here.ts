@@ -5,8 +5,8 @@
 import { basename, dirname, join, resolve } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
-import { isWithin } from '../../../outputs/disk/directory.ts'
-import { realPath } from '../../../outputs/native-path.ts'
+import { isWithin } from '../../../system/files/directory.ts'
+import { realPath } from '../../../system/files/native-path.ts'
 import { failure } from '../../client/failure.ts'
 import type { AgentInfo } from '../../../agent/api/http/schemas/schemas.ts'
 

@@ -6,9 +6,9 @@
  */
 import { basename, join } from 'node:path'
 import { setImmediate as nextLoop, setTimeout as delay } from 'node:timers/promises'
-import { onAbort } from '../../../agent/base/waiting.ts'
-import { openForWriting } from '../../../outputs/disk/open-files.ts'
-import { isText } from '../../../outputs/native-path.ts'
+import { onAbort } from '../../../system/waiting.ts'
+import { openForWriting } from '../../../system/files/open-files.ts'
+import { isText } from '../../../system/files/native-path.ts'
 import { Selection } from '../../../outputs/selection.ts'
 import { printable } from '../../terminal/formatting.ts'
 import { Digests } from './watch-digests.ts'

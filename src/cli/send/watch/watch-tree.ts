@@ -8,10 +8,10 @@ import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type { IGNORE_FILE as AGENTS_IGNORE_FILE } from '../../../agent/base/source-choice.ts'
+import type { IGNORE_FILE as AGENTS_IGNORE_FILE } from '../../../outputs/source-choice.ts'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'
-import { errnoName } from '../../../outputs/failures.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { errnoName } from '../../../system/failures.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
 import { Selection } from '../../../outputs/selection.ts'
 import { isInStage, isStage } from '../../../outputs/stage-name.ts'
 import { printable } from '../../terminal/formatting.ts'
@@ -137,7 +137,7 @@ export class WatchedTree {
 
   /** Returns whether the rules have changed. */
   async #readRules(): Promise<boolean> {
-    const { rulesFor } = await import('../../../agent/base/source-choice.ts')
+    const { rulesFor } = await import('../../../outputs/source-choice.ts')
     const before = this.#rules
     // The agent refuses an order whose rules cannot be read, and says why.
     this.#rules = await rulesFor(this.#root, this.#options.exclude).catch(() => before)

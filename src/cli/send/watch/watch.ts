@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises'
 import { isAbsolute } from 'node:path'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
-import { nativePath } from '../../../outputs/native-path.ts'
+import { nativePath } from '../../../system/files/native-path.ts'
 import type { Context } from '../../client/context.ts'
 import { milliseconds } from '../../arguments/duration.ts'
 import { failure, INTERRUPTED } from '../../client/failure.ts'
@@ -52,8 +52,8 @@ export async function watch(context: Context, order: SendOrder, flags: WatchFlag
 }
 
 async function whyMissing(path: string): Promise<Error> {
-  const { fail } = await import('../../../agent/base/errors.ts')
-  const { fromErrno } = await import('../../../agent/base/errno.ts')
+  const { fail } = await import('../../../system/errors.ts')
+  const { fromErrno } = await import('../../../system/errno.ts')
   return stat(nativePath(path)).then(
     () => fail('path-not-found', { path }),
     (error: unknown) => fromErrno(error, { doing: 'read-path', path }),

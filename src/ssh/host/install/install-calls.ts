@@ -1,8 +1,8 @@
 /** The calls of `polycast up --ssh` to a host. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { errnoOf } from '../../../agent/base/errno.ts'
-import { fail } from '../../../agent/base/errors.ts'
+import { errnoOf } from '../../../system/errno.ts'
+import { fail } from '../../../system/errors.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import { SYSTEM_DATA_DIRECTORY } from '../../../agent/operations/config/config-path.ts'
 import { createToken, listMembers } from '../../../agent/operations/setup/local-agent.ts'

@@ -2,8 +2,8 @@
  * Adds the hosts that have no agent to the operator's membership, as dead members. One whose ssh has failed has its reason. So it gets its
  * receipt at once, and counts for batches, the summary and the exit code like any member that has failed.
  */
-import { serialiseError, type PolycastError } from '../../../agent/base/errors.ts'
-import { Listeners } from '../../../agent/base/listeners.ts'
+import { serialiseError, type PolycastError } from '../../../system/errors.ts'
+import { Listeners } from '../../../system/listeners.ts'
 import type { Member, MemberView } from '../../../agent/cluster/membership/membership.ts'
 import { PROTOCOL } from '../../../agent/cluster/membership/protocol.ts'
 

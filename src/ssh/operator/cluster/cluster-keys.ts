@@ -1,7 +1,7 @@
 /** The authority of one command's cluster. Its keys are only ever in memory, so none outlasts the command. */
 import { createPublicKey } from 'node:crypto'
-import { CLOCK_TOLERANCE_MS, issue, makeAuthority, makeKey, type Authority } from '../../../agent/base/certificates/certificates.ts'
-import type { TrustMaterial } from '../../../agent/base/certificates/material.ts'
+import { CLOCK_TOLERANCE_MS, issue, makeAuthority, makeKey, type Authority } from '../../../agent/credentials/certificates/certificates.ts'
+import type { TrustMaterial } from '../../../agent/credentials/certificates/material.ts'
 
 /**
  * A host's clock may be wrong, and that must not stop a command, just as it does not stop scp. So the certificates are valid from 1970 on,

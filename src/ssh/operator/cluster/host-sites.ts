@@ -4,7 +4,7 @@
  * Each host probes a few others: its neighbours in the list, and in the order of addresses. Hosts that reach each other both ways are
  * joined. If two hosts of a site turn out not to reach each other, the swarm's plan separates them later.
  */
-import { isLoopback } from '../../../agent/base/addresses.ts'
+import { isLoopback } from '../../../system/network/addresses.ts'
 import type { PortPlace, SitePlace } from '../../host/peer-port.ts'
 
 /** A host probes its neighbours at these distances, in both orders. The longer distances skip over hosts with closed ports. */

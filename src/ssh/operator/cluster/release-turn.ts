@@ -5,9 +5,9 @@
  * commands with the same hosts meet. Others part by the random length of their pauses.
  */
 import { randomBytes } from 'node:crypto'
-import { fail } from '../../../agent/base/errors.ts'
-import { awakeClock } from '../../../agent/base/time/clock.ts'
-import { pause } from '../../../agent/base/waiting.ts'
+import { fail } from '../../../system/errors.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import { writerName } from '../writer-name.ts'
 
 const PAUSE_MS = 500

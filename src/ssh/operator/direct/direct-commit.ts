@@ -6,8 +6,8 @@
  */
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
-import { isReliable, isSame, type Look } from '../../../outputs/disk/look.ts'
-import { NOT_TO_THEM, notWritable, OutputFailure, overtaken } from '../../../outputs/failures.ts'
+import { isReliable, isSame, type Look } from '../../../system/files/look.ts'
+import { NOT_TO_THEM, notWritable, OutputFailure, overtaken } from '../../../system/failures.ts'
 import { isListInDoubt } from '../../../outputs/hazards/plan-facts.ts'
 import { hasNewIds, idsAfter } from '../../../outputs/hazards/source-lineage.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'

@@ -4,10 +4,10 @@
  */
 import { posix } from 'node:path'
 import { findDelivered, type DeliveredEntry } from '../../../outputs/delivered.ts'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { checkKind } from '../../../outputs/early-checks.ts'
-import { NOT_TO_THEM, notWritable } from '../../../outputs/failures.ts'
+import { NOT_TO_THEM, notWritable } from '../../../system/failures.ts'
 import { pathIn, splitPath, type Step } from '../../../outputs/job.ts'
 import { needsChange } from '../../../outputs/phases/adjusting.ts'
 import type { PlannedEntry } from '../../../outputs/phases/planned-entries.ts'

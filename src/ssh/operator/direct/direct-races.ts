@@ -3,7 +3,7 @@
  * can put a link there, after the shell has looked and before it writes. An agent holds its directories open, and is not open to that.
  */
 import { posix } from 'node:path'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { splitPath, type Step } from '../../../outputs/job.ts'
 import type { Terms } from '../../../outputs/phases/step-rules.ts'

@@ -4,7 +4,7 @@
  */
 import { appendTo } from '../../../core/lib/multimaps.ts'
 import { lingeringPaths, matchesStamp, type Delivered } from '../../../outputs/delivered.ts'
-import { isReliable, type Look } from '../../../outputs/disk/look.ts'
+import { isReliable, type Look } from '../../../system/files/look.ts'
 import { splitPath } from '../../../outputs/job.ts'
 import type { Likeness } from '../../../outputs/local-changes.ts'
 import { HISTORY } from '../../../outputs/release-links.ts'

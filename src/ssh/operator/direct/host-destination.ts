@@ -3,11 +3,11 @@
  * refusals here are those of an agent (receiving/destination.ts).
  */
 import { posix } from 'node:path'
-import { fail } from '../../../agent/base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { checkedPath, wantedPath, type WantedPlace } from '../../../agent/deliveries/orders/receiving/wanted-path.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { parseRecord, type Delivered } from '../../../outputs/delivered.ts'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { Mounts } from '../../../outputs/mounts/mounts.ts'
 import { orderedRights, type OrderedRights } from '../../../outputs/disk/rights.ts'
 import type { Placing } from '../../../outputs/placing.ts'

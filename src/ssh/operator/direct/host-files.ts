@@ -1,6 +1,6 @@
 /** The entries at a host's destination, as far as a plan has asked for them. Paths are below the destination, which itself is ''. */
 import { posix } from 'node:path'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { checkNotPlanted } from '../../../outputs/disk/planted.ts'
 import { pathIn, splitPath } from '../../../outputs/job.ts'
 import { isDeliveredFile } from '../../../outputs/phases/handed-over.ts'

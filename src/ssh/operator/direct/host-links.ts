@@ -1,13 +1,13 @@
 /** Follows a host's links in its shell, and judges them by the rules of every output (outputs/disk/planted.ts). */
 import { shellWord } from '../../../core/lib/escaped-text.ts'
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { isToBeReplaced, trustedRealPath, type Machine } from '../../../outputs/disk/planted.ts'
-import { errnoName } from '../../../outputs/failures.ts'
+import { errnoName } from '../../../system/failures.ts'
 import { HISTORY, RELEASES } from '../../../outputs/release-links.ts'
 import { looksOf, targetsIn } from './host-looks.ts'
 import type { Answer, HostShell } from './host-shell.ts'
 import { NeedsAgent } from './needs-agent.ts'
-import { MAX_LINKS } from '../../../outputs/mounts/hung-disks.ts'
+import { MAX_LINKS } from '../../../system/mounts/hung-disks.ts'
 
 /** Resolves the absolute path `$rest` into `$real`, and looks at each name on the way, and at the histories of releases beside it. */
 export const RESOLVING: string = `

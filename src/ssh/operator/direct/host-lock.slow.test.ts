@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import { Directory } from '../../../outputs/disk/directory.ts'
+import { Directory } from '../../../system/files/directory.ts'
 import { DestinationLock, lockNameOf, lockOwnerOf } from '../../../outputs/locks/destination-lock.ts'
 import { LocalHost, NOBODY, skipWithout, type LocalWish, type Tools } from './testing/local-host.ts'
 

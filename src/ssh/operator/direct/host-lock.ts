@@ -6,10 +6,10 @@
  * lease, so an operator's machine that is suspended or cut off does not keep the lock.
  */
 import { posix } from 'node:path'
-import { awakeClock } from '../../../agent/base/time/clock.ts'
-import { pause } from '../../../agent/base/waiting.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
-import { isSame, type Look } from '../../../outputs/disk/look.ts'
+import { isSame, type Look } from '../../../system/files/look.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { lockNameOf } from '../../../outputs/locks/destination-lock.ts'
 import { holderEntry, LOCK_TIMES, lockModeIn, LockWatch, type LockTimes } from '../../../outputs/locks/lock-holders.ts'

@@ -2,7 +2,7 @@
  * Looks at a host's files with the tools that it has. The shell functions here print in one form for GNU, BusyBox and BSD, and the
  * functions beside them read that form.
  */
-import type { Look } from '../../../outputs/disk/look.ts'
+import type { Look } from '../../../system/files/look.ts'
 import { onAll, type Answer, type HostShell } from './host-shell.ts'
 
 /** The kind of `stat`. `plain` is that of BusyBox and of older GNU tools, and `ls` stands in where there is none. */

@@ -7,8 +7,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { fail, type PolycastError } from '../../../agent/base/errors.ts'
-import type { Clock } from '../../../agent/base/time/clock.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { appendTo } from '../../../core/lib/multimaps.ts'
 import { pathFromBytes } from '../../../core/lib/path-bytes.ts'

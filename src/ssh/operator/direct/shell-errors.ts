@@ -1,5 +1,5 @@
 /** Turns the complaints of a host's tools into the failures of an output, so that both ways give the same errors. */
-import { notWritable, OutputFailure } from '../../../outputs/failures.ts'
+import { notWritable, OutputFailure } from '../../../system/failures.ts'
 import { lastWords } from '../../shared/login-failure.ts'
 import type { Answer } from './host-shell.ts'
 

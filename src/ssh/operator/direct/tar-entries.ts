@@ -1,6 +1,6 @@
 /**
  * Writes the tar in which small files travel. Names are bytes, so a long one goes into GNU's `L` entry, which BusyBox and BSD read too.
- * The library of agent/base/tar takes only names in UTF-8, and needs a stream for each file.
+ * The library of system/tar takes only names in UTF-8, and needs a stream for each file.
  */
 import { pathToBytes } from '../../../core/lib/path-bytes.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail } from '../../../agent/base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { FleetSetup, type FleetHost, type FleetWish } from './fleet-setup.ts'
 import type { MemberWish } from '../../host/install/host-member.ts'
 

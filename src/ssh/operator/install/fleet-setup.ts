@@ -2,9 +2,9 @@
  * The operator's side of `polycast up --ssh`. It repairs the members, seeds first, since only a running seed admits machines. Then the
  * newcomers join. Last comes the upgrade, in the order of docs/operating/cluster.md#upgrade.
  */
-import { seedsIn } from '../../../agent/base/certificates/join-line.ts'
-import { readJoinToken } from '../../../agent/base/certificates/join-token.ts'
-import { fail, isPolycastError, serialiseError, type ErrorBody } from '../../../agent/base/errors.ts'
+import { seedsIn } from '../../../agent/credentials/certificates/join-line.ts'
+import { readJoinToken } from '../../../agent/credentials/certificates/join-token.ts'
+import { fail, isPolycastError, serialiseError, type ErrorBody } from '../../../system/errors.ts'
 import type { Member } from '../../../agent/cluster/membership/member.ts'
 import type { NewToken, TokenOrder } from '../../../agent/security/trust/trust-api.ts'
 import type { HostSession } from '../host-session.ts'

@@ -1,8 +1,8 @@
 /** `polycast up --ssh`: opens the hosts, has them set up, and reports on each. */
-import { readJoinToken } from '../../../agent/base/certificates/join-token.ts'
-import { fail, serialiseError, type ErrorBody } from '../../../agent/base/errors.ts'
-import { systemClock } from '../../../agent/base/time/clock.ts'
-import { onAbort } from '../../../agent/base/waiting.ts'
+import { readJoinToken } from '../../../agent/credentials/certificates/join-token.ts'
+import { fail, serialiseError, type ErrorBody } from '../../../system/errors.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { onAbort } from '../../../system/waiting.ts'
 import { placesIn } from '../../../agent/operations/setup/cluster-choice.ts'
 import { tagsIn } from '../../../agent/operations/setup/machine-state.ts'
 import { formatDuration } from '../../../core/lib/quantities.ts'

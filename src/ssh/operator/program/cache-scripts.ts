@@ -1,7 +1,7 @@
 /** The shell scripts that fill one root of a host's cache. They keep to POSIX and BusyBox, and to the tools that were found. */
 import { randomBytes } from 'node:crypto'
 import { isIPv6 } from 'node:net'
-import { fail } from '../../../agent/base/errors.ts'
+import { fail } from '../../../system/errors.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { UNPACKER } from './app-archive.ts'
 import { FILE_LIST } from '../../shared/cache-layout.ts'

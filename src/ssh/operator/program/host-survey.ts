@@ -1,5 +1,5 @@
 /** Asks a host for the program that it has, and for its system and tools. The scripts print lines of the form `key=value`. */
-import { fail, type PolycastError } from '../../../agent/base/errors.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { canRunProgram } from '../../../core/lib/runtime/node-versions.ts'
 import { FILE_LIST, ROOT_PREFIX } from '../../shared/cache-layout.ts'

@@ -1,7 +1,7 @@
 /** Brings parts into one root of one host's cache, from other hosts or through ssh. */
 import { isIP } from 'node:net'
-import { systemClock } from '../../../agent/base/time/clock.ts'
-import { within } from '../../../agent/base/waiting.ts'
+import { systemClock } from '../../../system/time/clock.ts'
+import { within } from '../../../system/waiting.ts'
 import { formatBytes } from '../../../core/lib/quantities.ts'
 import { lastWords } from '../../shared/login-failure.ts'
 import type { ScriptResult } from '../../shared/remote-shell.ts'

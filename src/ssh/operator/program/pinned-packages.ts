@@ -7,7 +7,7 @@ import { hash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { mkdtempDisposable, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { unpackArchive } from '../../../agent/base/tar/tar-gzip.ts'
+import { unpackArchive } from '../../../system/tar/tar-gzip.ts'
 import type { Files } from '../../shared/installed-app.ts'
 
 export type Processor = 'x64' | 'arm64'

@@ -3,9 +3,9 @@
  * starts is taken: the cached program, the host's own Polycast, the app on the host's own Node, the app with a runtime.
  */
 import { posix } from 'node:path'
-import { fail, type PolycastError } from '../../../agent/base/errors.ts'
-import type { Clock } from '../../../agent/base/time/clock.ts'
-import { unlessAborted } from '../../../agent/base/waiting.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { unlessAborted } from '../../../system/waiting.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { CallSession, endText } from '../../shared/call-session.ts'
 import { startSession, type HostSession } from '../host-session.ts'

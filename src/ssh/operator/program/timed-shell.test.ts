@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../agent/base/testing/manual-clock.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
 import type { RemoteShell } from '../../shared/remote-shell.ts'
 import { TimedShell } from './timed-shell.ts'
 

@@ -1,6 +1,6 @@
 /** A host's shell with a limit on each step. A step that hangs, as on a dead NFS server, blocks the shell, so the host then fails. */
-import { fail, type PolycastError } from '../../../agent/base/errors.ts'
-import { awakeClock, type Clock } from '../../../agent/base/time/clock.ts'
+import { fail, type PolycastError } from '../../../system/errors.ts'
+import { awakeClock, type Clock } from '../../../system/time/clock.ts'
 import { formatDuration } from '../../../core/lib/quantities.ts'
 import type { RemoteShell, ScriptResult } from '../../shared/remote-shell.ts'
 

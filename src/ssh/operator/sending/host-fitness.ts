@@ -1,4 +1,4 @@
-import { asPolycastError, type PolycastError } from '../../../agent/base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../system/errors.ts'
 import type { RemoteShell } from '../../shared/remote-shell.ts'
 import type { HostSettings } from '../open-hosts.ts'
 import type { ProgramLack } from '../program/program-supply.ts'

@@ -4,8 +4,8 @@
  */
 import { randomBytes } from 'node:crypto'
 import { basename } from 'node:path'
-import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../agent/base/errors.ts'
-import { awakeClock } from '../../../agent/base/time/clock.ts'
+import { asPolycastError, fail, isPolycastError, serialiseError, type PolycastError } from '../../../system/errors.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
 import type { DeliveryEvent, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'
 import { checkMaxDelete, checkPlacing } from '../../../agent/deliveries/orders/sending/placing-checks.ts'

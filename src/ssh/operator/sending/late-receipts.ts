@@ -3,8 +3,8 @@
  * such a host as failed, but the hook goes on, and the command waits for it. So the command reports the host's own receipt, as on the
  * direct way.
  */
-import { awakeClock } from '../../../agent/base/time/clock.ts'
-import { pause } from '../../../agent/base/waiting.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { lastEventOf } from '../../../agent/deliveries/orders/receivers.ts'
 import { isUnconfirmed } from '../../../core/delivery/coordinator/written-receipts.ts'

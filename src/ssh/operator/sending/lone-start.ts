@@ -1,6 +1,6 @@
 /** Lets the first host of a large delivery send alone for a moment, so that the rate of a single copy can be measured. */
-import type { Clock } from '../../../agent/base/time/clock.ts'
-import { pause } from '../../../agent/base/waiting.ts'
+import type { Clock } from '../../../system/time/clock.ts'
+import { pause } from '../../../system/waiting.ts'
 
 const MIN_BYTES = 2 * 1024 * 1024
 const MAX_MS = 1000

@@ -8,9 +8,9 @@
  * The look reads only the first line of the list of delivered files. A dry run then decides, because two deploys may bring the same files,
  * or different ones to one directory.
  */
-import { fail, serialiseError, type ErrorBody } from '../../../agent/base/errors.ts'
-import { awakeClock } from '../../../agent/base/time/clock.ts'
-import { within } from '../../../agent/base/waiting.ts'
+import { fail, serialiseError, type ErrorBody } from '../../../system/errors.ts'
+import { awakeClock } from '../../../system/time/clock.ts'
+import { within } from '../../../system/waiting.ts'
 import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { partialError } from '../../../agent/deliveries/orders/receivers.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'

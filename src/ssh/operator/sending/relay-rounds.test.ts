@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../agent/base/testing/manual-clock.ts'
-import { gate, turns } from '../../../agent/base/testing/test-time.ts'
+import { ManualClock } from '../../../system/testing/manual-clock.ts'
+import { gate, turns } from '../../../system/testing/test-time.ts'
 import { RelayRounds } from './relay-rounds.ts'
 
 function roundsOf(hosts: number) {

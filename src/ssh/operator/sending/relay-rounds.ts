@@ -2,7 +2,7 @@
  * Gathers the hosts that take the relayed way into rounds, each with a temporary cluster of its own. A round begins when no other host can
  * join it, or when none has joined for a while. So the hosts that are ready do not wait for a silent one, which gets a later round.
  */
-import type { Clock } from '../../../agent/base/time/clock.ts'
+import type { Clock } from '../../../system/time/clock.ts'
 import type { SshTarget } from '../../shared/host-list.ts'
 import { patienceAfter } from '../logins.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail, serialiseError } from '../../../agent/base/errors.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
 import type { DeliveryEvent } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { SendReport } from './send-report.ts'
 

@@ -3,8 +3,8 @@
  * own functions make its events.
  */
 import { basename } from 'node:path'
-import { fail, serialiseError, type ErrorBody, type PolycastError } from '../../../agent/base/errors.ts'
-import { unlessAborted } from '../../../agent/base/waiting.ts'
+import { fail, serialiseError, type ErrorBody, type PolycastError } from '../../../system/errors.ts'
+import { unlessAborted } from '../../../system/waiting.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import type { ShownOrder } from '../../../agent/deliveries/orders/ledger/ledger-records.ts'
 import type { SendOrder } from '../../../agent/deliveries/orders/order-requests.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail, serialiseError } from '../../../agent/base/errors.ts'
+import { fail, serialiseError } from '../../../system/errors.ts'
 import { placedFiles, preview, receipt, type Receipt } from '../../../agent/deliveries/orders/receipt-fields.ts'
 import { overSsh } from './ssh-events.ts'
 

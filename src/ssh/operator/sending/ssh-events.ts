@@ -2,7 +2,7 @@
  * The events of a delivery with `--ssh`, whichever ways its hosts take. They are those of an agent's delivery, with the field `sshWay` in
  * the delivery and in each receipt. Their times count from the command's start.
  */
-import { deserialiseError, type ErrorBody } from '../../../agent/base/errors.ts'
+import { deserialiseError, type ErrorBody } from '../../../system/errors.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 
 export type SshWay = 'direct' | 'relay'

@@ -1,6 +1,6 @@
 /** Checks the selector of an event or a query, and finds the machines that it means and that gossip has forgotten. */
 import { allows, type Allowing } from '../../../../core/lib/hazards/hazard-table.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { MemberOutcome } from '../../../cluster/gossip/gossip-schemas.ts'
 import {
   isExpected,

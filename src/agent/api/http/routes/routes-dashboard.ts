@@ -3,7 +3,7 @@ import { z } from 'zod'
 import type { BoardUpdate } from '../../../operations/board/board-data.ts'
 import { json, routesOf, ok } from '../route.ts'
 import type { RouteReply, RouteRequest } from '../route.ts'
-import { answer } from '../../../base/named-objects.ts'
+import { answer } from '../../../schemas/named-objects.ts'
 
 const anyObject = z.record(z.string(), z.unknown())
 const boardUpdate = answer(

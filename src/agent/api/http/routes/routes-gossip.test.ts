@@ -1,7 +1,7 @@
 /** The behaviour of the gossip routes, beyond their agreement with the document (openapi.slow.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import type { MemberList } from '../schemas/schemas-gossip.ts'
 import { TestApi } from '../testing/test-api.ts'
 

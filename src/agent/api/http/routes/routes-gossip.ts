@@ -1,7 +1,7 @@
 /** Routes of the cluster as gossip knows it: members and verdicts, joining and leaving, tags, keys, distances. */
 import { z } from 'zod'
-import { parseAddress } from '../../../base/addresses.ts'
-import { fail } from '../../../base/errors.ts'
+import { parseAddress } from '../../../../system/network/addresses.ts'
+import { fail } from '../../../../system/errors.ts'
 import { distance } from '../../../../core/gossip/serf/vivaldi.ts'
 import type { Gossip } from '../../../cluster/gossip/gossip.ts'
 import type { ListedMember, MemberVerdict } from '../schemas/schemas-gossip.ts'

@@ -1,7 +1,7 @@
 /** Events, queries and state over HTTP, beyond answering as the document says (openapi.slow.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import { TestApi } from '../testing/test-api.ts'
 
 const BINARY = Uint8Array.of(0xff, 0x00, 0xfe)

@@ -1,8 +1,8 @@
 /** Routes of the messages that go by gossip: events, queries, the state of each node. */
 import { z } from 'zod'
 import { noLiveMember, parseSelector, stoppedOf } from '../../../cluster/membership/selector.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
-import { systemClock } from '../../../base/time/clock.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
 import { askMembers } from '../../../cluster/gossip/events/ask-members.ts'
 import { failedOf } from '../../../cluster/gossip/events/failed-members.ts'
 import { MEMBER_KINDS, matchesEvent, parseEventFilter } from '../../../cluster/gossip/handlers/event-filter.ts'
@@ -21,7 +21,7 @@ import type {
   QueryResult,
   StateEvent,
 } from '../schemas/schemas-gossip.ts'
-import { MAX_EVENT_BODY_BYTES } from '../../../base/serving/request-body.ts'
+import { MAX_EVENT_BODY_BYTES } from '../../../../system/serving/request-body.ts'
 import { bytesOf, shownBytes } from '../payload.ts'
 import { json, lines, routesOf, DONE, ok } from '../route.ts'
 import type { ApiParts, RouteReply, RouteRequest } from '../route.ts'

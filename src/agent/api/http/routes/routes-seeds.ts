@@ -2,7 +2,7 @@
 import { json, routesOf, ok } from '../route.ts'
 import { seedChange } from '../../../security/trust/seed-messages.ts'
 import { revokedList } from '../../../security/trust/trust-api.ts'
-import { register } from '../../../base/named-objects.ts'
+import { register } from '../../../schemas/named-objects.ts'
 
 register('SeedChange', 'The result of adding or removing a seed.', seedChange)
 

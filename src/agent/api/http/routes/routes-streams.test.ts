@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import test from 'node:test'
 import { sampleSound } from '../../../../core/live/testing/sample-sound.ts'
-import type { ErrorBody } from '../../../base/errors.ts'
+import type { ErrorBody } from '../../../../system/errors.ts'
 import { TestApi, type Answer } from '../testing/test-api.ts'
 import type { StreamList } from '../../../live/streams/stream-api.ts'
 

@@ -1,7 +1,7 @@
 /** Routes of topics: publishing, subscribing, and the positions of named subscriptions. */
 import { z } from 'zod'
 import { RECORDS_TYPE, WORKER_RECORDS_TYPE } from '../../../../core/live/message-records.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Writer } from '../../../live/topics/writers.ts'
 import type { ApiCaller } from '../../../security/access/api-access.ts'
 import { holderOf, mayDo } from '../../../security/access/token-limits.ts'

@@ -2,8 +2,8 @@
 import { z } from 'zod'
 import type { NotedRequest, NotedRequests } from '../../../../core/lib/mirror/mirror-requests.ts'
 import { deliveryInfo } from './schemas.ts'
-import { answer } from '../../../base/named-objects.ts'
-import { optional, text } from '../../../base/api-fields.ts'
+import { answer } from '../../../schemas/named-objects.ts'
+import { optional, text } from '../../../schemas/api-fields.ts'
 
 export const pullList = answer('ImagePullList', 'The orders to bring images to members that were given to this node.', {
   pulls: z.array(deliveryInfo),

@@ -16,9 +16,9 @@ import type { ContentInfo } from '../../../transfer/store/content-info.ts'
 import type { PlacedFiles, Preview } from '../../../transfer/data-plane/output-request.ts'
 import type { HubAccess } from '../../../transfer/sources/hub/hub-access.ts'
 import type { S3Access, S3Credentials } from '../../../transfer/sources/s3/access.ts'
-import { answer, named, register, request } from '../../../base/named-objects.ts'
-import type { Inferred } from '../../../base/inferred.ts'
-import { maybe, optional, text, time } from '../../../base/api-fields.ts'
+import { answer, named, register, request } from '../../../schemas/named-objects.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
+import { maybe, optional, text, time } from '../../../schemas/api-fields.ts'
 import { outbound } from '../../../cluster/gossip/gossip-schemas.ts'
 
 const bytes = fields.byteCount

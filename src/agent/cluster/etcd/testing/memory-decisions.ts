@@ -1,5 +1,5 @@
 /** Decisions in memory, for tests of their users. It passes the same suite as the client of etcd. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Decided, Decisions } from '../decisions.ts'
 
 export class MemoryDecisions implements Decisions {

@@ -1,9 +1,9 @@
 /** Tests of queries when some members are stopped, or come back while the query runs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import { pass } from '../../../base/testing/test-time.ts'
-import { pause } from '../../../base/waiting.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
+import { pass } from '../../../../system/testing/test-time.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { Member } from '../../membership/member.ts'
 import { parseSelector } from '../../membership/selector.ts'
 import type { Gossip } from '../gossip.ts'

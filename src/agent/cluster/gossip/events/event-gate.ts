@@ -4,8 +4,8 @@
  */
 import { hash } from 'node:crypto'
 import type { QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts'
-import type { LogFunction } from '../../../base/coded-log.ts'
-import { fail } from '../../../base/errors.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { ArrivedEvent, ArrivedQuery } from '../gossip-protocol.ts'
 import type { Signer } from '../gossip.ts'
 import type { HandlerOutcome } from './handler-outcome.ts'

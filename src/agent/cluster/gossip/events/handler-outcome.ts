@@ -3,9 +3,9 @@
  *
  * An outcome must fit into a response, and a command's error output can hold anything. So only one line of it is sent, as short plain text.
  */
-import { within } from '../../../base/waiting.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { lazySchema, type Accepted } from '../../../base/lazy-schema.ts'
+import { within } from '../../../../system/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { lazySchema, type Accepted } from '../../../schemas/lazy-schema.ts'
 
 /** The limit for each text, in UTF-8. */
 export const MAX_TEXT_BYTES: number = 200

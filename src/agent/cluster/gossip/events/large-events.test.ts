@@ -1,9 +1,9 @@
 /** Events whose payloads travel separately: announcing, fetching, delivering, losing and reporting them. The carrier is in memory. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { pass, passUntil, until } from '../../../base/testing/test-time.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { pass, passUntil, until } from '../../../../system/testing/test-time.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import type { EventReport, LostEvent, UserEventRecord } from '../gossip.ts'
 import { LargeEvents, PAYLOAD_EVENT, type PayloadCarrier, type PayloadReceipt, type PayloadReference } from './large-events.ts'
 import { QUIET_MS } from './payload-reports.ts'

@@ -9,13 +9,13 @@
  * The delivery service moves the payloads, behind `PayloadCarrier`.
  */
 import { randomBytes } from 'node:crypto'
-import type { LogFunction } from '../../../base/coded-log.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import { lazySchema, type Accepted, type SchemaParts } from '../../../base/lazy-schema.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
+import { lazySchema, type Accepted, type SchemaParts } from '../../../schemas/lazy-schema.ts'
 import type { EventOptions, EventReport, LostEvent, UserEventRecord } from '../gossip.ts'
 import { PayloadReports } from './payload-reports.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** Event names with this prefix are reserved for Polycast. */
 export const RESERVED_PREFIX = '_polycast_'

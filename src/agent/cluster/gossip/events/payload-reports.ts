@@ -2,7 +2,7 @@
  * Finds out which nodes have the payload of a large event. It gathers receipts until every receiver has answered or is gone, or no receipt
  * has come for a while.
  */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import type { EventReport } from '../gossip.ts'
 
 /** A report ends after this long without a receipt. The remaining receivers count as missing. */

@@ -6,7 +6,7 @@
  */
 import { hash } from 'node:crypto'
 import { remember } from '../../../../core/lib/remember.ts'
-import { Queues } from '../../../base/queues.ts'
+import { Queues } from '../../../../system/queues.ts'
 import type { ArrivedReply } from '../gossip-protocol.ts'
 import { textOf, type EventSignatures, type SignedQuery } from './event-gate.ts'
 

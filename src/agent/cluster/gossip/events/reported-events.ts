@@ -8,16 +8,16 @@
  *
  * For an event that went to all, the outcomes are fetched by a query afterwards. Another query asks only whether its signer is admitted.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
 import type { QueryFilter } from '../../../../core/gossip/codec/serf-messages.ts'
 import { OWN_PREFIX } from '../../../../core/gossip/serf/internal-queries.ts'
 import { POLYCAST_TAG } from '../../../../core/gossip/polycast-tag.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { noLiveMember, parseSelector } from '../../membership/selector.ts'
 import type { Selector } from '../../membership/selector.ts'
 import { hasFeature } from '../../membership/protocol.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import { lazySchema, type Accepted, type LazySchema } from '../../../base/lazy-schema.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
+import { lazySchema, type Accepted, type LazySchema } from '../../../schemas/lazy-schema.ts'
 import { askMembers, REQUIRED_MS, type Question } from './ask-members.ts'
 import type { Admission } from './event-gate.ts'
 import { EventOutcomes } from './event-outcomes.ts'

@@ -1,9 +1,9 @@
 /** The doctor's findings, and gossip's part of its report. Gossip's thread loads no zod, and imports only the types. */
 import { z } from 'zod'
 import type { MatrixEntry } from '../../../../core/multicast/reach/reach-types.ts'
-import { maybe, milliseconds, text } from '../../../base/api-fields.ts'
-import { answer } from '../../../base/named-objects.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import { maybe, milliseconds, text } from '../../../schemas/api-fields.ts'
+import { answer } from '../../../schemas/named-objects.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 export type FindingCode = (typeof FINDING_CODES)[number]
 const FINDING_CODES = [

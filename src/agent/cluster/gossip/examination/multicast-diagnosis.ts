@@ -11,7 +11,7 @@
 import { MAX_BEACON_BYTES, REACH_LIMITS, type PeerView } from '../../../../core/multicast/reach/reach-types.ts'
 import { someNames } from '../../../../core/lib/quantities.ts'
 import type { Finding } from './findings.ts'
-import { isInSubnet, type NetworkInterface } from '../../../base/network/interfaces.ts'
+import { isInSubnet, type NetworkInterface } from '../../../../system/network/interfaces.ts'
 import type { LinkObservation, MulticastObservation } from '../../../transfer/multicast/reach/multicast-observation.ts'
 
 /**

@@ -8,7 +8,7 @@ import type { Ping } from '../../../../core/gossip/codec/memberlist-messages.ts'
 import { composeStream, StreamDecoder } from '../../../../core/gossip/codec/memberlist-stream.ts'
 import { unreadableCause, type UnreadableCause } from '../../../../core/gossip/codec/unreadable.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
-import { explainError } from '../../../base/errno.ts'
+import { explainError } from '../../../../system/errno.ts'
 import type { StreamObservation } from './observations.ts'
 
 /** A framing without label, compression or encryption. */

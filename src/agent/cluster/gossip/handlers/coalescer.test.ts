@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import { MAX_GATHERED, MemberCoalescer, UserEventCoalescer } from './coalescer.ts'
 import type { MemberEvent, UserEventRecord } from '../gossip.ts'
 import type { GossipMember } from '../gossip-schemas.ts'

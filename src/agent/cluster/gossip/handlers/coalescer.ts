@@ -5,7 +5,7 @@
  * It departs from Serf in two ways. An update that follows a join in the same burst does not hide the join, or a handler for joins would
  * never hear of the member. And Polycast's own kinds (suspicion, leaving) are coalesced separately, so that they hide none of Serf's.
  */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { MEMBER_KINDS } from './event-filter.ts'
 import type { MemberEvent, UserEventRecord } from '../gossip.ts'
 import { QuietWindow } from './quiet-window.ts'

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Member } from '../../membership/member.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import type { Gossip, IncomingQuery, MemberEvent, UserEventRecord } from '../gossip.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import { parseHandler } from './handler-spec.ts'
 import { EventHandlers, MAX_COLLECTING, MAX_RUNNING, MAX_WAITING } from './handlers.ts'
 import type { CallResult } from './handlers.ts'
-import type { ScriptEnd, ScriptRun } from '../../../base/script.ts'
+import type { ScriptEnd, ScriptRun } from '../../../../system/script.ts'
 import type { GossipMember } from '../gossip-schemas.ts'
 
 const SELF = { name: 'n1', tags: { role: 'web', 'data-center': 'eu' } } as unknown as Member

@@ -10,9 +10,9 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isDeepStrictEqual } from 'node:util'
-import type { CodedLog } from '../../../base/coded-log.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { asPolycastError } from '../../../base/errors.ts'
+import type { CodedLog } from '../../../monitoring/coded-log.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import { MemberCoalescer, UserEventCoalescer } from './coalescer.ts'
 import { matchesEvent, type EventKey } from './event-filter.ts'
 import type { Gossip, IncomingQuery, UserEventRecord } from '../gossip.ts'
@@ -21,7 +21,7 @@ import type { HandlerEvent } from './handler-call.ts'
 import { inTime, shortlyBefore, together } from '../events/handler-outcome.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { HandlerSpec } from './handler-spec.ts'
-import type { ScriptEnd, ScriptRun } from '../../../base/script.ts'
+import type { ScriptEnd, ScriptRun } from '../../../../system/script.ts'
 
 /** The result of a call: how it ran, `dropped` from a queue, or `late` if the query's deadline passed while it waited. */
 export type CallResult = ScriptEnd['result'] | 'dropped' | 'late'

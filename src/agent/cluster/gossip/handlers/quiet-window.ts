@@ -1,5 +1,5 @@
 /** Decides when a burst is over: after a quiet period, or once its first item has waited long enough. */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 
 /** The quiet period that ends a burst, as in Serf. */
 export const QUIET_MS = 1000

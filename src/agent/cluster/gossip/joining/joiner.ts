@@ -3,7 +3,7 @@
  * One that has answered is resolved and checked again from time to time. So two halves of a cluster merge by themselves, even if they were
  * started apart or were cut off for longer than members are remembered.
  */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import type { JoinOutcome } from '../gossip-protocol.ts'
 
 export interface JoinerOptions {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Endpoint } from '../../../../core/gossip/codec/memberlist-messages.ts'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import { endpointsOf, Joins, textOf } from './joins.ts'
 
 const SELF: Endpoint = { address: Uint8Array.of(127, 0, 0, 1), port: 7946 }

@@ -1,8 +1,8 @@
 /** Joins by address. All endpoints to which a name resolves are tried, and one answer is enough. */
 import { lookup } from 'node:dns/promises'
 import type { Endpoint } from '../../../../core/gossip/codec/memberlist-messages.ts'
-import { formatAddress, parseAddress } from '../../../base/addresses.ts'
-import { ipBytes, ipText } from '../../../base/ip-bytes.ts'
+import { formatAddress, parseAddress } from '../../../../system/network/addresses.ts'
+import { ipBytes, ipText } from '../../../../system/network/ip-bytes.ts'
 import { foreignEndpoints } from './own-endpoints.ts'
 import type { JoinOutcome } from '../gossip-protocol.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ipBytes } from '../../../base/ip-bytes.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
 import { foreignEndpoints } from './own-endpoints.ts'
 
 const place = (address: string, bind: string = address) => ({

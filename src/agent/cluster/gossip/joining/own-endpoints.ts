@@ -8,9 +8,9 @@
 import { hostname } from 'node:os'
 import { sameEndpoint } from '../../../../core/gossip/swim/endpoint.ts'
 import type { Endpoint } from '../../../../core/gossip/codec/memberlist-messages.ts'
-import { isLoopback, isUnspecified } from '../../../base/addresses.ts'
-import { listAddresses } from '../../../base/network/interfaces.ts'
-import { ipText } from '../../../base/ip-bytes.ts'
+import { isLoopback, isUnspecified } from '../../../../system/network/addresses.ts'
+import { listAddresses } from '../../../../system/network/interfaces.ts'
+import { ipText } from '../../../../system/network/ip-bytes.ts'
 
 /** This node's own addresses. */
 export interface OwnPlace {

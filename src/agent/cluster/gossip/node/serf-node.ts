@@ -14,12 +14,12 @@ import { SerfMachine } from '../../../../core/gossip/serf/serf.ts'
 import type { MemberChange, SerfInput, SerfMember, SerfOutput } from '../../../../core/gossip/serf/serf-types.ts'
 import type { Verdict } from '../../../../core/gossip/swim/verdict.ts'
 import { utf8Encode } from '../../../../core/lib/bytes.ts'
-import { fail } from '../../../base/errors.ts'
-import { GossipClock } from '../../../base/time/gossip-clock.ts'
+import { fail } from '../../../../system/errors.ts'
+import { GossipClock } from '../../../../system/time/gossip-clock.ts'
 import { GossipSockets, encryptionOf } from '../gossip-sockets.ts'
-import { ipBytes } from '../../../base/ip-bytes.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
 import { DEFAULT_GOSSIP_PORT, Joins } from '../joining/joins.ts'
-import { MachineDriver } from '../../../base/time/machine-driver.ts'
+import { MachineDriver } from '../../../../system/time/machine-driver.ts'
 
 const MAX_STREAMS = 128
 

@@ -7,8 +7,8 @@
  */
 import type { Coordinate } from '../../../../core/gossip/codec/serf-messages.ts'
 import type { Verdict } from '../../../../core/gossip/swim/verdict.ts'
-import { fail } from '../../../base/errors.ts'
-import { Listeners } from '../../../base/listeners.ts'
+import { fail } from '../../../../system/errors.ts'
+import { Listeners } from '../../../../system/listeners.ts'
 import type { Member, TagsChange } from '../../membership/member.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { QueryReply } from '../events/roll-call.ts'

@@ -3,9 +3,9 @@
  * `answers` answer it.
  */
 import { PROTOCOL } from '../../membership/protocol.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import type { DoctorReport, Examination, Finding } from '../examination/findings.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { matches } from '../../membership/selector.ts'
 import type { HandlerOutcome } from '../events/handler-outcome.ts'
 import type { QueryReply } from '../events/roll-call.ts'

@@ -1,7 +1,7 @@
 /** The file of a last answer while its body arrives. A short one stays in memory, so that an answer that is known already costs no file. */
 import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { errnoOf } from '../../../base/errno.ts'
+import { errnoOf } from '../../../../system/errno.ts'
 
 /** A longer body is written while it arrives. */
 const MAX_HELD_BYTES = 256 * 1024

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import * as fc from 'fast-check'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import { readUpTo } from '../../../transfer/sources/read-up-to.ts'
 import { AnswerStore } from './answer-store.ts'
 

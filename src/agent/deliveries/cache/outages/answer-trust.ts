@@ -6,9 +6,9 @@
  * reads through a seed what it cannot read itself. Standbys get a *voucher* with each answer, which counts when no seed is left.
  */
 import { z } from 'zod'
-import type { Inferred } from '../../../base/inferred.ts'
-import { affordable } from '../../../base/process-limits.ts'
-import { Queues } from '../../../base/queues.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
+import { Queues } from '../../../../system/queues.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { time } from '../../../cluster/calls/call-fields.ts'
 import { relayedRequest } from '../seeds/via-seeds-calls.ts'

@@ -6,8 +6,8 @@
  *
  * A seed of a secured cluster also repeats the requests of members, because it believes none of their answers (answer-trust.ts).
  */
-import { asPolycastError } from '../../../base/errors.ts'
-import type { Budget } from '../../../base/memory/memory-budget.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
+import type { Budget } from '../../../../system/memory/memory-budget.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { forSeeds, forWholeAnswer } from '../cache-headers.ts'
 import { withMemory, type Reading } from '../exchange.ts'

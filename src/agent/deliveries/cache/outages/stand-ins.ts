@@ -7,7 +7,7 @@
  * meant for its signed redirect.
  */
 import { hash } from 'node:crypto'
-import { parseRange } from '../../../base/serving/range-header.ts'
+import { parseRange } from '../../../../system/serving/range-header.ts'
 import { readHead, writeHead, type WrittenHead } from '../written-head.ts'
 import {
   credentialsOf,

@@ -2,7 +2,7 @@
  * Chooses the members that keep last answers for the time when no seed is alive (docs/specs/20-cache.md §5). They are the same for all
  * keys, so that a node with a thousand answers does not connect to a thousand members.
  */
-import { weightOf } from '../../../base/rendezvous.ts'
+import { weightOf } from '../../../cluster/membership/rendezvous.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 
 const STANDBYS = 2

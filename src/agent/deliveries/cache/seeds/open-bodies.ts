@@ -1,8 +1,8 @@
 /** The bodies that a seed is passing on to members. Each call takes the next piece, so a slow member slows only its own download. */
 import { randomBytes } from 'node:crypto'
-import { fail } from '../../../base/errors.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { within } from '../../../base/waiting.ts'
+import { fail } from '../../../../system/errors.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { within } from '../../../../system/waiting.ts'
 import { PIECE_BYTES } from '../written-head.ts'
 import type { BodyPart } from './via-seeds-calls.ts'
 

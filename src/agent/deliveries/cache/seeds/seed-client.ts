@@ -1,5 +1,5 @@
 /** A member's side of `cache-via-seeds`: a seed asks the upstream in its place. No credential is passed to the seed. */
-import { asPolycastError, fail } from '../../../base/errors.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
 import { showUrl } from '../../../transfer/sources/location.ts'

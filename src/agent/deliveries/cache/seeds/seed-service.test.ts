@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test, type TestContext } from 'node:test'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import { answer, serve } from '../../../transfer/sources/testing/unruly-server.ts'
 import { MAX_NEAR_BYTES } from '../../contents/blobs/far-range.ts'
 import { blobKey, keyRanges } from '../../contents/blobs/blob-key.ts'

@@ -2,8 +2,8 @@
  * A seed's side of `cache-via-seeds`. It asks only upstreams that its own options reserve for seeds, and only for what its own cache would
  * serve. So a member cannot use it as a way to anywhere else.
  */
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { Budget } from '../../../base/memory/memory-budget.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import type { Budget } from '../../../../system/memory/memory-budget.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { locationOf } from '../../../transfer/sources/http-request.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'

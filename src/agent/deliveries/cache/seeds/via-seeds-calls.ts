@@ -1,6 +1,6 @@
 /** The calls by which a member has a seed ask an upstream that only seeds may reach (docs/specs/20-cache.md §6). */
 import { z } from 'zod'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 import { bytes, hex } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { RequestHeaders } from '../cache-headers.ts'

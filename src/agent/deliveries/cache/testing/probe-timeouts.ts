@@ -1,6 +1,6 @@
 /** Timeouts of the probes of an upstream (`outages.ts`) that expire when a test says so, and never because the machine is busy. */
 import type { TestContext } from 'node:test'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { UnrulyServer } from '../../../transfer/sources/testing/unruly-server.ts'
 

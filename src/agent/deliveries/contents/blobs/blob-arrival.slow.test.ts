@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import { gate, pass, passUntil } from '../../../base/testing/test-time.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
+import { gate, pass, passUntil } from '../../../../system/testing/test-time.ts'
 import { BlobArrival, type ArrivalParts } from './blob-arrival.ts'
 
 test('when an abandoned transfer completes the blob, no hold is taken for the next provider', async () => {

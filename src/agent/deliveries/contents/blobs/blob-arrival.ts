@@ -6,9 +6,9 @@
  */
 import { setMaxListeners } from 'node:events'
 import { isFault } from '../../../../core/delivery/fault.ts'
-import { onAbort, whenAborted } from '../../../base/waiting.ts'
-import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../base/errors.ts'
-import type { PolycastError } from '../../../base/errors.ts'
+import { onAbort, whenAborted } from '../../../../system/waiting.ts'
+import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../../system/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orCancelled } from '../content-fetcher.ts'
 import { ProviderFollower } from '../provider-follower.ts'

@@ -3,7 +3,7 @@
  *
  * Every agent can coordinate blobs, unless it is outbound.
  */
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import type { Member } from '../../../cluster/membership/membership.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Provider } from '../provider-follower.ts'

@@ -1,5 +1,5 @@
 /** The bookkeeping at the end of a blob on this node: when it is whole, has a wrong digest, or never arrives. */
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { BlobRegister } from './blob-register.ts'
 import type { KnownContents } from '../known-contents.ts'

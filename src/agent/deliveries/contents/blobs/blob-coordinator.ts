@@ -2,9 +2,9 @@
  * The policy of `readOnce` for blobs, at their read coordinator (docs/specs/03-deliveries.md §10). A caller is sent to a holder of the
  * blob, or else to its reader. If there is neither, the caller gets the lease and reads the registry with its own credential.
  */
-import { deserialiseError, fail, serialiseError, type PolycastError } from '../../../base/errors.ts'
+import { deserialiseError, fail, serialiseError, type PolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { within } from '../../../base/waiting.ts'
+import { within } from '../../../../system/waiting.ts'
 import { isLimited } from '../../../cluster/membership/member.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { Reads, type Lease, type ReadPolicy } from '../read-once/read-once.ts'

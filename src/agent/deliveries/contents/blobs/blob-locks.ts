@@ -7,10 +7,10 @@
  */
 import { createHmac } from 'node:crypto'
 import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
-import { fail } from '../../../base/errors.ts'
-import type { PolycastError } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { isSameSecret } from '../../../base/keys/same-secret.ts'
+import { isSameSecret } from '../../../credentials/keys/same-secret.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { keyOfBytes } from './blob-key.ts'
 import type { ReadPiece } from '../pieces.ts'

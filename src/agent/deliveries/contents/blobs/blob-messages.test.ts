@@ -15,7 +15,7 @@ import {
   statusResult,
 } from './blob-messages.ts'
 import { checked } from '../../../cluster/calls/call-fields.ts'
-import { rendezvousOrder } from '../../../base/rendezvous.ts'
+import { rendezvousOrder } from '../../../cluster/membership/rendezvous.ts'
 
 const DIGEST = `sha256:${'0'.repeat(64)}`
 const CONTENT = 'c'.repeat(64)

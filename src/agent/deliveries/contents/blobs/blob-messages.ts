@@ -5,7 +5,7 @@
 import { z } from 'zod'
 import { bytes, errorBody, hex, nodeName, ticket } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 const digest = z.string().regex(/^(?:(?:sha256|blake3):[0-9a-f]{64}|sha512:[0-9a-f]{128})$/)
 

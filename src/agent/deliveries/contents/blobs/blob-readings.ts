@@ -6,8 +6,8 @@
  * A short blob goes to this node's clients as soon as its digest is verified. Storing it takes longer than reading it.
  */
 import type { Ticket, VerifiedContent } from '../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
-import type { PolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import { discard, keepWhole } from './blob-cleanup.ts'
 import type { ChangeWaiters } from './change-waiters.ts'
 import type { BlobCalls } from './blob-calls.ts'

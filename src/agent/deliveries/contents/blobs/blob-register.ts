@@ -5,10 +5,10 @@
  * The records are kept in a log, so that a restarted coordinator sends no node to a registry for a blob that the cluster has. Any record
  * may be out of date, so its user checks with the nodes that it names. The log holds no URL and no credential.
  */
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { DurableTable } from '../../../base/files/durable-table.ts'
+import { DurableTable } from '../../../../system/files/durable-table.ts'
 
 /** A blob that some member has whole. */
 export interface WholeBlob {

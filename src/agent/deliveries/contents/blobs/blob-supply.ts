@@ -3,7 +3,7 @@
  * The bytes come from this node's disk, from other members, or from the registry, which one node reads for the whole cluster.
  */
 import type { Priority } from '../../../../core/lib/priority.ts'
-import type { PolycastError } from '../../../base/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import type { Validator } from '../../../transfer/sources/source.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
 

@@ -6,7 +6,7 @@
  */
 import { limitFor } from '../../../../core/lib/priority.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import { ChangeWaiters } from './change-waiters.ts'
 import { BlobArrival } from './blob-arrival.ts'
 import type { ArrivalParts } from './blob-arrival.ts'
@@ -24,7 +24,7 @@ import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from './blob-supp
 import { parseDigest } from '../digest.ts'
 import type { DifferenceThreads } from '../../../transfer/differences/difference-threads.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import { onAbort, pause, within } from '../../../base/waiting.ts'
+import { onAbort, pause, within } from '../../../../system/waiting.ts'
 import type { KnownContents } from '../known-contents.ts'
 import { OpenedBlob } from './opened-blob.ts'
 import type { BlobBytes, BlobHold } from './opened-blob.ts'

@@ -1,6 +1,6 @@
 /** Lets code in this process wait for a change of something that has a key. Thousands may wait at a time. */
-import { onAbort } from '../../../base/waiting.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import { onAbort } from '../../../../system/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 
 /** One wait for a change. */
 export interface Wait {

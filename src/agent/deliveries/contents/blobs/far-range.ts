@@ -2,8 +2,8 @@
  * Ranges far into a blob. The cluster reads a blob from its beginning, so such a range would wait for all bytes before it. Lazy
  * snapshotters and podman's partial pulls begin with the table at the end of a layer, and download tools resume in the middle of a file.
  */
-import type { Clock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { readUpTo } from '../../../transfer/sources/read-up-to.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 

@@ -5,7 +5,7 @@
  * In a secured cluster each piece is given only if the reader may have the content that it came from. A blob that arrives for several
  * readers may begin in a public content and continue in a private one.
  */
-import { asPolycastError, damageIn, fail, withDamage } from '../../../base/errors.ts'
+import { asPolycastError, damageIn, fail, withDamage } from '../../../../system/errors.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 import { piecesOf } from '../pieces.ts'
 import type { Sealed } from '../content-publisher.ts'

@@ -1,7 +1,7 @@
 /** Reads a blob from its source for one client, without storing it. This serves a node whose disk is full, or whose cluster fails. */
 import type { BlobOrder } from './blob-supply.ts'
 import type { ReadableBlob } from './resuming-blob.ts'
-import { fail, type PolycastError } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
 import { DigestCheck } from '../../../transfer/data-plane/publishing/digest-check.ts'
 import type { PartOptions, Source, SourceStream } from '../../../transfer/sources/source.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'

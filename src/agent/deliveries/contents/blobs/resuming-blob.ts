@@ -4,8 +4,8 @@
  * to the client. Only an expired token is replaced.
  */
 import { isFault } from '../../../../core/delivery/fault.ts'
-import { onAbort, unlessAborted } from '../../../base/waiting.ts'
-import { asPolycastError, damageIn, fail, isPolycastError, withDamage, type PolycastError } from '../../../base/errors.ts'
+import { onAbort, unlessAborted } from '../../../../system/waiting.ts'
+import { asPolycastError, damageIn, fail, isPolycastError, withDamage, type PolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from './blob-supply.ts'
 import { MAX_NEAR_BYTES, passIfLate } from './far-range.ts'

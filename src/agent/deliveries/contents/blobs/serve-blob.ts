@@ -1,7 +1,7 @@
 /** Answers a GET with a blob or its ranges (RFC 9110 §14), for the mirror and the cache. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import { planBody, type BodyPlan } from '../../../base/serving/byte-answer.ts'
-import { parseRanges } from '../../../base/serving/range-header.ts'
+import { planBody, type BodyPlan } from '../../../../system/serving/byte-answer.ts'
+import { parseRanges } from '../../../../system/serving/range-header.ts'
 import { writeBytes } from '../write-bytes.ts'
 import { checked } from './passing-blob.ts'
 import { ResumingBlob, type ReadableBlob, type ResumingOptions } from './resuming-blob.ts'

@@ -2,8 +2,8 @@
  * Chooses the read coordinator of a key: the first candidate in rendezvous order that answers. Nodes that see the same members choose the
  * same one without any message. If no candidate answers, the caller reads the source itself.
  */
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
-import { rendezvousOrder } from '../../../base/rendezvous.ts'
+import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
+import { rendezvousOrder } from '../../../cluster/membership/rendezvous.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'

@@ -1,8 +1,8 @@
 /** How long a node waits for the coordinators' last answers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import { turns } from '../../../base/testing/test-time.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
+import { turns } from '../../../../system/testing/test-time.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { lastAnswersOf } from './last-answers.ts'
 

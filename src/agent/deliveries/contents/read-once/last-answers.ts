@@ -2,8 +2,8 @@
  * The members that remember the last answers of registries and upstreams, for the time of an outage (docs/specs/12-images.md §3).
  * They are the first coordinators of a query.
  */
-import type { Clock } from '../../../base/time/clock.ts'
-import { whenAborted, within } from '../../../base/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { whenAborted, within } from '../../../../system/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 

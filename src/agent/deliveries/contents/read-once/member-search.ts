@@ -1,7 +1,7 @@
 /** Searches the members for one that holds a content or a blob, so that its source need not be read. */
 import { setMaxListeners } from 'node:events'
-import type { Clock } from '../../../base/time/clock.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { canServeAll, type Member } from '../../../cluster/membership/member.ts'
 import { Reads } from './read-once.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { turns } from '../../../base/testing/test-time.ts'
+import { turns } from '../../../../system/testing/test-time.ts'
 import { Reads } from './read-once.ts'
 
 /** A caller that shares the answers that it accepts, and otherwise takes the lease. */

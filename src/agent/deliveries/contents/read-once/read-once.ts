@@ -12,7 +12,7 @@
  * | tag     | the caller, which asks without any login  | if the read began after the question | query-coordinator.ts |
  */
 import { remember } from '../../../../core/lib/remember.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 
 /** The rules for one caller. */
 export interface ReadPolicy<Answer, Result> {

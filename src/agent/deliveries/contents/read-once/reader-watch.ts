@@ -2,8 +2,8 @@
  * Notices that a reader is lost: gossip declares it dead, or calls to it keep failing. A watcher keeps one call to the reader open, which
  * fails at once when the reader's process ends. So readers send no heartbeats.
  */
-import type { Clock } from '../../../base/time/clock.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { isLive, type Calls } from '../../../cluster/calls/member-calls.ts'
 import { isNodeFault } from './coordinators.ts'
 

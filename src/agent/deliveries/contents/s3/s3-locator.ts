@@ -6,7 +6,7 @@
  * prefix or the order has ended.
  */
 import { randomBytes } from 'node:crypto'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { ListedOrder } from '../../../transfer/sources/kinds/listed-source.ts'
 import { AS_STORED } from '../../../transfer/sources/location.ts'

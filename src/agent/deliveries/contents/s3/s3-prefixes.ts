@@ -5,7 +5,7 @@
  * The version of a prefix is a hash of its listing. So an unchanged prefix costs its listing, and no object is read.
  */
 import { createHash } from 'node:crypto'
-import { asPolycastError, fail } from '../../../base/errors.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
 import { objectsOfVersion } from '../../../transfer/data-plane/publishing/former-prefixes.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import type { Listed } from '../../../transfer/sources/kinds/listed-source.ts'

@@ -13,7 +13,7 @@
 import { mkdir } from 'node:fs/promises'
 import { PROTOCOL } from '../../../cluster/membership/protocol.ts'
 import { join } from 'node:path'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import type { Membership } from '../../../cluster/membership/membership.ts'
 import type { Content, FakeDisk, FakeSource } from './fake-content.ts'

@@ -1,9 +1,9 @@
 /** A supply of blobs for tests: it reads them from their source at once, and fails as it is told to. */
 import { hash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
-import { onAbort } from '../../../base/waiting.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import type { ArrivingBlob, BlobOrder, BlobSupply, LocalBlob } from '../blobs/blob-supply.ts'
-import { fail, type PolycastError } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
 import { parseValidator } from '../../../transfer/sources/http-identity.ts'
 
 const PIECE_BYTES = 1000

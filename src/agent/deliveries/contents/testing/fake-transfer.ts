@@ -1,6 +1,6 @@
 /** A transfer of the fake data plane: see fake-cluster.ts. */
 import type { CompletedTransfer, ProgressListener, SwarmPeerProgress, Ticket, Transfer } from '../../../transfer/data-plane/data-plane.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { PIECE_BYTES, pieceAt, pieceCount } from './fake-content.ts'
 import type { Content } from './fake-content.ts'
 import type { FakeNode } from './fake-node.ts'

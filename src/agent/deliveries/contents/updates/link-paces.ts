@@ -6,7 +6,7 @@
  */
 import { readFile } from 'node:fs/promises'
 import { z } from 'zod'
-import { writeAside } from '../../../../outputs/disk/write-aside.ts'
+import { writeAside } from '../../../../system/files/write-aside.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import { threadTimes } from '../../../transfer/data-plane/meters/cpu-times.ts'

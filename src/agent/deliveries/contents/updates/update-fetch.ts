@@ -4,9 +4,9 @@
  */
 import type { DifferenceMode, UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
 import type { Priority } from '../../../../core/lib/priority.ts'
-import { pooled } from '../../../../outputs/mounts/pool-calls.ts'
-import { asPolycastError } from '../../../base/errors.ts'
-import { unlessAborted } from '../../../base/waiting.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
 import type { ContentSupply, Ticket, TransferProgress } from '../../../transfer/data-plane/data-plane.ts'
 import type { OwnVersion } from '../../../transfer/data-plane/version-operations.ts'
 import type { ConnectionRates } from './connection-rates.ts'

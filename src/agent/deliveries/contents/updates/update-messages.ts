@@ -1,6 +1,6 @@
 /** The calls by which a receiver asks for a difference, and finds out whether its link is slow (docs/specs/13-differences.md §9). */
 import { z } from 'zod'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 import { bytes, hex, priority, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 

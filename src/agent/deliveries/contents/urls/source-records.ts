@@ -8,11 +8,11 @@
 import { hash } from 'node:crypto'
 import { z } from 'zod'
 import { valueOf } from '../../../cluster/records/record.ts'
-import { slowHash } from '../../../base/keys/slow-hash.ts'
+import { slowHash } from '../../../credentials/keys/slow-hash.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { bytes, hex, rules } from '../../../cluster/calls/call-fields.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The content that a source gave when it was last read. */
 export type SourceRecord = Inferred<typeof sourceRecord>

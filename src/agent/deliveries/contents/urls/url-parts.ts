@@ -6,9 +6,9 @@
  * Nothing here fails an order: without parts the source is read from its beginning.
  */
 import { z } from 'zod'
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { pause } from '../../../base/waiting.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { bytes, hex, ticket } from '../../../cluster/calls/call-fields.ts'
 import type { Caller, Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { MIN_RANGED_BYTES } from '../../../transfer/sources/ranges/download-plan.ts'

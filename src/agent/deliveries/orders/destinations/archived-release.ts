@@ -10,7 +10,7 @@ import { deliveryId, fileAttributes, placing } from '../delivery-messages.ts'
 import { steps } from '../rolling/steps.ts'
 import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { wantedPath } from '../receiving/wanted-path.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The fields of an order that an undo repeats. */
 type Settings = Pick<

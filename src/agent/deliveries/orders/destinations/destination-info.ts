@@ -1,7 +1,7 @@
 /** The releases of a destination as the HTTP API and the CLI describe them. Clients import only the types. */
 import { z } from 'zod'
-import { answer } from '../../../base/named-objects.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import { answer } from '../../../schemas/named-objects.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 const optional = z.exactOptional
 const text = z.string()

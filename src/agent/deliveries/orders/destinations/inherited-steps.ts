@@ -5,7 +5,7 @@
 import { barePath, isAmong, withEarlier } from '../../../../core/delivery/destination/shared-names.ts'
 import type { MembersOf } from '../../../../core/delivery/destination/undo-plan.ts'
 import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { SendOrder } from '../order-requests.ts'
 import { MAX_SHARED, sharedPaths, type Steps } from '../rolling/steps.ts'
 import type { ArchivedRelease, History } from './archived-release.ts'

@@ -10,8 +10,8 @@
  */
 import { posix } from 'node:path'
 import { historyOf } from '../../../../core/delivery/destination/release-history.ts'
-import { isWithin } from '../../../../outputs/disk/directory.ts'
-import { asPolycastError } from '../../../base/errors.ts'
+import { isWithin } from '../../../../system/files/directory.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { TokenShown } from '../../../cluster/calls/call-fields.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'

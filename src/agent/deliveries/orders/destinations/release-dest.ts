@@ -4,12 +4,12 @@
  * meant.
  */
 import { posix } from 'node:path'
-import { namesIn } from '../../../../outputs/disk/directory.ts'
-import { nativePath } from '../../../../outputs/native-path.ts'
+import { namesIn } from '../../../../system/files/directory.ts'
+import { nativePath } from '../../../../system/files/native-path.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
 import { CURRENT, holdsReleases, RELEASES, releasesAbove } from '../../../../outputs/release-links.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { SendOrder } from '../order-requests.ts'
 import { sharedPaths } from '../rolling/steps.ts'
 import type { History } from './archived-release.ts'

@@ -4,7 +4,7 @@
  */
 import { planUndo } from '../../../../core/delivery/destination/undo-plan.ts'
 import type { UndoPlan } from '../../../../core/delivery/destination/undo-plan.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'

@@ -7,7 +7,7 @@ import { shownOrder } from '../ledger/order-fields.ts'
 import { deliveryMember } from '../receipt-fields.ts'
 import { yieldingMembers } from '../yielding-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The fields that say on whose behalf a node asks (sight/viewers.ts). Version 0.6.0 ignores them. */
 const asker = { ...tokenShown, isForOrder: z.exactOptional(z.literal(true)) }

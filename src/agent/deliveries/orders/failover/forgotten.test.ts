@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
-import { pass, passUntil } from '../../../base/testing/test-time.ts'
+import { pass, passUntil } from '../../../../system/testing/test-time.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
 import { Bed, KIB } from '../testing/test-bed.ts'
 

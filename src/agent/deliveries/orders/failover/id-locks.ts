@@ -6,7 +6,7 @@
  * they last for a few calls: afterwards the order's own copies tell that the id is taken.
  */
 import { remember } from '../../../../core/lib/remember.ts'
-import { pause } from '../../../base/waiting.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { DELIVERY_LOCK, DELIVERY_UNLOCK } from './failover-messages.ts'
 import { subjectOf } from './order-records.ts'

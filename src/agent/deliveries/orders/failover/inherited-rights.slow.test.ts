@@ -1,7 +1,7 @@
 /** A member writes the records of its own orders, and may put any content id there. A seed must not fetch that content for it. */
 import assert from 'node:assert/strict'
 import test, { type TestContext } from 'node:test'
-import { pass } from '../../../base/testing/test-time.ts'
+import { pass } from '../../../../system/testing/test-time.ts'
 import { SEED_KEY } from '../../../cluster/records/record-kinds.ts'
 import { secured, WEB_AND_DB } from '../testing/secured-bed.ts'
 import { failsWith } from '../testing/test-bed.ts'

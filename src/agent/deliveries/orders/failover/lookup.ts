@@ -5,9 +5,9 @@
  * which alone knows the progress; without a coordinator the copy will do.
  */
 import type { Node } from '../../../cluster/node/node.ts'
-import { fail } from '../../../base/errors.ts'
-import { within } from '../../../base/waiting.ts'
-import { beyondLimits } from '../../../base/rights/member-limits.ts'
+import { fail } from '../../../../system/errors.ts'
+import { within } from '../../../../system/waiting.ts'
+import { beyondLimits } from '../../../credentials/rights/member-limits.ts'
 import { isLimited } from '../../../cluster/membership/member.ts'
 import { compareBallots } from '../../../../core/lib/ballot.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
-import { passUntil } from '../../../base/testing/test-time.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
+import { passUntil } from '../../../../system/testing/test-time.ts'
 import type { DeliveryInfo, Receipt } from '../delivery-info.ts'
 import { WatchedDelivery } from './watched-delivery.ts'
 

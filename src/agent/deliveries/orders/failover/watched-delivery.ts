@@ -1,6 +1,6 @@
 /** Follows a delivery that another node drives. It polls the delivery's state, and turns the changes into events. */
-import { pause } from '../../../base/waiting.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { pause } from '../../../../system/waiting.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'
 import { lastEventOf, progressOf, tellSoFar } from '../receivers.ts'

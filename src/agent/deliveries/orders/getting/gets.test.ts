@@ -3,11 +3,11 @@ import { createHash, randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { idOf } from '../../contents/testing/fake-content.ts'
 import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
 import { Bed, failsWith, KIB, URL_A } from '../testing/test-bed.ts'
-import { passUntil, until } from '../../../base/testing/test-time.ts'
+import { passUntil, until } from '../../../../system/testing/test-time.ts'
 
 test('a get of a URL by many nodes at once is one fetch from the source', async (t) => {
   const bed = await Bed.open(t, ['seed1', 'seed2', 'seed3', 'n1', 'n2', 'n3', 'n4'])

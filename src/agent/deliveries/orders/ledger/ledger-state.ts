@@ -1,7 +1,7 @@
 /** The state that the ledger's records produce, with the limits on its history. It is plain data: ledger.ts stores the records. */
 import type { KnownName } from '../../contents/known-contents.ts'
-import { Packed } from '../../../base/packed.ts'
-import type { TimeMark } from '../../../base/time/steady-time.ts'
+import { Packed } from '../../../../system/memory/packed.ts'
+import type { TimeMark } from '../../../../system/time/steady-time.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import { applyChange } from '../../../../core/delivery/order.ts'
 import type { OrderChange } from '../../../../core/delivery/order.ts'

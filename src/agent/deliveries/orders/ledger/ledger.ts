@@ -6,15 +6,15 @@
  * state when it has grown much larger. The contents themselves are in the store. The headers of a source are never recorded.
  */
 import { randomBytes } from 'node:crypto'
-import { affordable } from '../../../base/process-limits.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import type { OrderRecord, InboundRecord, InboundTerms, GetRecord, LedgerRecord, LedgerLimits } from './ledger-records.ts'
 import { LedgerState, recordsOf } from './ledger-state.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { KnownContents, KnownName } from '../../contents/known-contents.ts'
-import { unlessNoSpace } from '../../../base/errno.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
-import { RecordLog, type LogOptions } from '../../../base/files/record-log.ts'
-import type { TimeMark } from '../../../base/time/steady-time.ts'
+import { unlessNoSpace } from '../../../../system/errno.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
+import { RecordLog, type LogOptions } from '../../../../system/files/record-log.ts'
+import type { TimeMark } from '../../../../system/time/steady-time.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { ReceiverEntry, ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 

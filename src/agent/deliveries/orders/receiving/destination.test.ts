@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test from 'node:test'
 import * as fc from 'fast-check'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { closedParentWarning, resolveDestination, resolveWithin } from './destination.ts'
 
 const AS_ROOT = { skip: process.geteuid?.() !== 0 && 'NOT RUN: only root can give a link to another user' }

@@ -1,11 +1,11 @@
 /** Lets deliveries and gets wait for a file system that hangs, before they hold a thread, memory or a turn for it. */
-import { findHung, hungSourceParams, watch } from '../../../../outputs/mounts/hung-disks.ts'
-import { fail } from '../../../base/errors.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import { findHung, hungSourceParams, watch } from '../../../../system/mounts/hung-disks.ts'
+import { fail } from '../../../../system/errors.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { hungDiskText } from '../../../../core/delivery/receipt.ts'
-import { pooled } from '../../../../outputs/mounts/pool-calls.ts'
-import { errnoOf, fromErrno, isDiskFault } from '../../../base/errno.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
+import { errnoOf, fromErrno, isDiskFault } from '../../../../system/errno.ts'
 
 const LOOK_MS = 500
 

@@ -1,5 +1,5 @@
 /** Holds the fetch of an order back while a timetable of this node says `pause`. */
-import { pause } from '../../../base/waiting.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { siteOfMember } from '../../../cluster/membership/member.ts'
 import type { InboundRecord } from '../ledger/ledger-records.ts'
 import type { ReceivingParts } from './order-kind.ts'

@@ -1,7 +1,7 @@
 /** Tells from a node's configuration alone that it is not set up for an order, as a seed that only gives orders is not. */
 import { resolve } from 'node:path'
-import { isWithin } from '../../../../outputs/disk/directory.ts'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isWithin } from '../../../../system/files/directory.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import type { SendOrder } from '../order-requests.ts'
 import type { ReceivingParts } from './order-kind.ts'
 

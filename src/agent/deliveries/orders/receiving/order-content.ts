@@ -4,9 +4,9 @@ import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledge
 import type { UpdateOutcome } from '../../../../core/lib/difference-terms.ts'
 import { mustBringContent } from '../sending/content-access.ts'
 import { receivedPlacing } from '../allowed-hazards.ts'
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
-import { Throttle } from '../../../base/time/throttle.ts'
-import { within } from '../../../base/waiting.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../../system/errors.ts'
+import { Throttle } from '../../../../system/time/throttle.ts'
+import { within } from '../../../../system/waiting.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { isLimited } from '../../../security/access/token-limits.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
@@ -23,7 +23,7 @@ import type { ReceivingParts } from './order-kind.ts'
 import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
 import { mayOrdererRead } from './readable-versions.ts'
 import { untilDiskAnswers } from './disk-waits.ts'
-import { findHungBelow } from '../../../../outputs/mounts/hung-disks.ts'
+import { findHungBelow } from '../../../../system/mounts/hung-disks.ts'
 
 type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>
 

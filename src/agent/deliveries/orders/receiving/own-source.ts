@@ -1,10 +1,10 @@
 /** Protects the source of a delivery on the machine that both sends and receives it. */
 import { relative } from 'node:path'
 import { isOwn } from '../../../../core/delivery/lead.ts'
-import { isWithin } from '../../../../outputs/disk/directory.ts'
-import { realPath } from '../../../../outputs/native-path.ts'
+import { isWithin } from '../../../../system/files/directory.ts'
+import { realPath } from '../../../../system/files/native-path.ts'
 import { isExcluded } from '../../../../outputs/spared.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { ReceivingParts } from './order-kind.ts'
 
 type Parts = Pick<ReceivingParts, 'ledger' | 'calls'>

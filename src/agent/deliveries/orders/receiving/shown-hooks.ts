@@ -1,7 +1,7 @@
 /** Sends the output of hooks to the coordinator while they run, for the orders that ask for it. */
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
-import { asPolycastError } from '../../../base/errors.ts'
-import { within } from '../../../base/waiting.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
+import { within } from '../../../../system/waiting.ts'
 import type { Hooks } from '../../releases/hooks.ts'
 import { OutputLines } from '../../releases/output-lines.ts'
 import { DELIVERY_OUTPUT, MAX_LINES_A_CALL } from '../delivery-messages.ts'

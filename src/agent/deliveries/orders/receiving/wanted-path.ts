@@ -1,7 +1,7 @@
 /** The destination of an order as text, before any disk is asked. */
 import { pathToBytes } from '../../../../core/lib/path-bytes.ts'
 import { plainName } from '../../../../outputs/plain-name.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 
 const MAX_PATH_BYTES = 4096
 

@@ -4,8 +4,8 @@ import { z } from 'zod'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmong, withEarlier } from '../../../../core/delivery/destination/shared-names.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
-import { fail } from '../../../base/errors.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import { fail } from '../../../../system/errors.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 import { parseWindow } from './switch-window.ts'
 
 const MAX_BATCHES = 100

@@ -10,10 +10,10 @@
  * machine's clock shows. So a span is an hour shorter or longer when the clocks change. One within the skipped hour is left out, and one
  * within the repeated hour opens twice.
  */
-import { offsetAt } from '../../../base/time/local-time.ts'
-import { WEEKDAYS } from '../../../base/time/weekdays.ts'
+import { offsetAt } from '../../../../system/time/local-time.ts'
+import { WEEKDAYS } from '../../../../system/time/weekdays.ts'
 import type { WindowState } from '../../../../core/delivery/receiver/receiver-types.ts'
-import type { SteadyTime } from '../../../base/time/steady-time.ts'
+import type { SteadyTime } from '../../../../system/time/steady-time.ts'
 
 interface Span {
   /** 0 is Sunday. */

@@ -1,6 +1,6 @@
 /** Adapts the agent's membership, supply and table of errors to the options of a `Coordinator`. */
 import type { CoordinatorOptions } from '../../../../core/delivery/coordinator/coordinator-types.ts'
-import { PolycastError, serialiseError } from '../../../base/errors.ts'
+import { PolycastError, serialiseError } from '../../../../system/errors.ts'
 import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { isReceiver, namesOf, parseSelector } from '../../../cluster/membership/selector.ts'

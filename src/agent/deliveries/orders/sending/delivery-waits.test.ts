@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { systemClock } from '../../../base/time/clock.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
 import { explainDelivery } from './delivery-waits.ts'
 
 test('only a member that answers without a sign of the order is reported as idle', async () => {

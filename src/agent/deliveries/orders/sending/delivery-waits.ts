@@ -4,8 +4,8 @@
  */
 import type { MemberProgress } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import { formatDuration, someNames } from '../../../../core/lib/quantities.ts'
-import { orForMemory } from '../../../base/memory/memory-budget.ts'
-import { within } from '../../../base/waiting.ts'
+import { orForMemory } from '../../../../system/memory/memory-budget.ts'
+import { within } from '../../../../system/waiting.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { DELIVERY_WAIT } from '../delivery-messages.ts'

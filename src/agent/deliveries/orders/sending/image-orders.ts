@@ -1,7 +1,7 @@
 /** Turns an order to send the images of an archive into one for the content that describes them. */
 import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { someNames } from '../../../../core/lib/quantities.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { withoutHeaders, type SourceName } from '../../contents/source-name.ts'
 import { sourceText } from '../getting/get-run.ts'
 import type { ImageKind } from '../image-kind.ts'

@@ -1,5 +1,5 @@
 /** Reads from an order how its delivery runs: in which steps, and whether it stands. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { SendOrder } from '../order-requests.ts'
 import { stepsOf } from '../rolling/steps.ts'
 import { checkImageOrder } from './image-orders.ts'

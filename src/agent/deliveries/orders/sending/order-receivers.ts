@@ -5,7 +5,7 @@
  */
 import { MAX_OFF } from '../../../../core/delivery/order.ts'
 import { allows, type Allowing } from '../../../../core/lib/hazards/hazard-table.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { isLive, type Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import type { Member } from '../../../cluster/membership/member.ts'

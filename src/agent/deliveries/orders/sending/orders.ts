@@ -9,10 +9,10 @@ import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { holderOf, isLimited, maySteer } from '../../../security/access/token-limits.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
-import { refuseSecretSources } from '../../../base/keys/own-secrets.ts'
-import { onAbort, within } from '../../../base/waiting.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
-import { nativePath } from '../../../../outputs/native-path.ts'
+import { refuseSecretSources } from '../../../credentials/keys/own-secrets.ts'
+import { onAbort, within } from '../../../../system/waiting.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
+import { nativePath } from '../../../../system/files/native-path.ts'
 import { orCancelled } from '../../contents/content-fetcher.ts'
 import type { ContentPublisher } from '../../contents/content-publisher.ts'
 import type { DeliveryInfo } from '../delivery-info.ts'
@@ -54,7 +54,7 @@ import { chooseReceivers, receiversOf, type Receivers, type ReceiverWishes, type
 import { findRepeated, isSameTarget, sameOrder } from './repeated-orders.ts'
 import { pinnedName } from '../image-kind.ts'
 import type { Inventory } from '../../../cluster/inventory/inventory.ts'
-import { pooled } from '../../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
 
 interface Parts
   extends

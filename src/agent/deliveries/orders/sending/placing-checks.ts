@@ -1,7 +1,7 @@
 /** Refuses an order whose options about files contradict each other, or its source. */
 import { isAmount } from '../../../../core/lib/amount.ts'
 import type { Placing } from '../../../../outputs/placing.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { SendOrder } from '../order-requests.ts'
 
 /** Errors: usage. */

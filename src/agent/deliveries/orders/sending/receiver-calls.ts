@@ -3,7 +3,7 @@ import type { Call, CallResult } from '../../../../core/delivery/coordinator/coo
 import { toldLead } from '../../../../core/delivery/lead.ts'
 import { hasTimeout } from '../../../../core/delivery/order.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import { parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { DELIVERY_ASK, DELIVERY_CANCEL, DELIVERY_NOTICE, DELIVERY_OFFER } from '../delivery-messages.ts'

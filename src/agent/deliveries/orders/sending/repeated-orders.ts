@@ -1,6 +1,6 @@
 /** Compares an order with the delivery that already has its id. The same order gets that delivery, and any other is refused. */
 import { isDeepStrictEqual } from 'node:util'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
 import { placingOf } from '../allowed-hazards.ts'

@@ -1,7 +1,7 @@
 /** Tells a rollout which of the machines that it waits for were retired. Gossip cannot, because it may have forgotten them long ago. */
 import { isAbsent } from '../../../../core/delivery/receipt.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 

@@ -2,7 +2,7 @@
 import { limitFor, type Priority } from '../../../../core/lib/priority.ts'
 import type { Answer, ReceiverRequest } from '../../../../core/delivery/coordinator/coordinator-types.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
 import type { Decisions } from '../../../cluster/etcd/decisions.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'

@@ -7,10 +7,10 @@ import type {
   CoordinatorOutput,
   ReceiverRequest,
 } from '../../../../core/delivery/coordinator/coordinator-types.ts'
-import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
-import type { PolycastError } from '../../../base/errors.ts'
-import { MachineDriver } from '../../../base/time/machine-driver.ts'
-import { Standstill } from '../../../base/time/standstill.ts'
+import { asPolycastError, fail, serialiseError } from '../../../../system/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
+import { MachineDriver } from '../../../../system/time/machine-driver.ts'
+import { Standstill } from '../../../../system/time/standstill.ts'
 import type { OrderValidity } from '../../../security/access/order-guard.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../delivery-info.ts'

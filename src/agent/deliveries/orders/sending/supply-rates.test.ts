@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
 import { Bed, KIB, URL_A } from '../testing/test-bed.ts'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 
 /** The rates that the nodes hold now, 0 for none: a delivery counts once on each. */
 function ratesOf(bed: Bed, ...names: string[]): number[][] {

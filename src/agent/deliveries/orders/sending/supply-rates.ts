@@ -6,8 +6,8 @@
  * rate.
  */
 import { randomUUID } from 'node:crypto'
-import { pause } from '../../../base/waiting.ts'
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
+import { pause } from '../../../../system/waiting.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { CONTENT_LIMIT } from '../delivery-messages.ts'
 import type { LimitParams } from '../delivery-messages.ts'

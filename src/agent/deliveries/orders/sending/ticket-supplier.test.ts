@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { fail } from '../../../base/errors.ts'
-import { turns } from '../../../base/testing/test-time.ts'
+import { fail } from '../../../../system/errors.ts'
+import { turns } from '../../../../system/testing/test-time.ts'
 import { failsWith, URL_A } from '../testing/test-bed.ts'
 import { TicketSupplier } from './ticket-supplier.ts'
 

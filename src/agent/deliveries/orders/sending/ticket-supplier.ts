@@ -3,7 +3,7 @@
  * when its tracker is gone. docs/specs/03-deliveries.md §8.
  */
 import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { isLive } from '../../../cluster/calls/member-calls.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'

@@ -1,5 +1,5 @@
 /** Removes from a delivery all that its viewer may not see (viewers.ts). */
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import type { DeliveryInfo, DeliveryMember, Receipt } from '../delivery-info.ts'
 import type { Shown } from '../failover/failover-messages.ts'
 import { TO_SEE_ALL } from './viewers.ts'

@@ -10,7 +10,7 @@
  * A new order has to meet the earlier ones at its place. For that, a node that may give the order also gets their outlines.
  */
 import { posix } from 'node:path'
-import { isWithin } from '../../../../outputs/disk/directory.ts'
+import { isWithin } from '../../../../system/files/directory.ts'
 import type { TokenShown } from '../../../cluster/calls/call-fields.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { withProvenTags, type Member } from '../../../cluster/membership/member.ts'

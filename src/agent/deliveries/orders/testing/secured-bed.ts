@@ -1,7 +1,7 @@
 /** A secured cluster on the fakes. Nodes whose names begin with `seed` have a seed's certificate. */
 import type { TestContext } from 'node:test'
-import type { Identity } from '../../../base/certificates/material.ts'
-import { identityOf } from '../../../base/certificates/peer-check.ts'
+import type { Identity } from '../../../credentials/certificates/material.ts'
+import { identityOf } from '../../../credentials/certificates/peer-check.ts'
 import { readAccessToken } from '../../../security/access/access-token.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { OrderGuard } from '../../../security/access/order-guard.ts'

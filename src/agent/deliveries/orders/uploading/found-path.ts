@@ -1,8 +1,8 @@
 /** Looks at a path, in the same way in the agent and in the command line. */
 import { hash } from 'node:crypto'
 import { stat } from 'node:fs/promises'
-import { nativePath } from '../../../../outputs/native-path.ts'
-import { systemUptime } from '../../../base/time/steady-time.ts'
+import { nativePath } from '../../../../system/files/native-path.ts'
+import { systemUptime } from '../../../../system/time/steady-time.ts'
 import type { FoundPath } from './upload-info.ts'
 
 /** Undefined if nothing is there, or this process may not look. */

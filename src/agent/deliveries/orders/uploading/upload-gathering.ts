@@ -3,7 +3,7 @@
  * content on a member, and those of the last delivery to the same destination (docs/specs/19-uploads.md §3).
  */
 import { averageChunkBytes } from '../../../../core/content/chunk-size.ts'
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import { isReceiver, parseSelector } from '../../../cluster/membership/selector.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'

@@ -1,7 +1,7 @@
 /** The requests and answers of uploads (docs/specs/19-uploads.md). Only the API loads the schemas. All other code imports the types. */
 import { z } from 'zod'
-import type { Inferred } from '../../../base/inferred.ts'
-import { answer, request } from '../../../base/named-objects.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
+import { answer, request } from '../../../schemas/named-objects.ts'
 import { choiceFields, sendOrder } from '../order-requests.ts'
 
 const optional = z.exactOptional

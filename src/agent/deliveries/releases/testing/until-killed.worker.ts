@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { Bed, versionIn } from './bed.ts'
-import { pooled } from '../../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
 
 /** `haltAt` counts from 1; with 0 the job runs to its end. */
 export interface Job {

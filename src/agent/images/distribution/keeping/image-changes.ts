@@ -4,7 +4,7 @@
  * Unlike a pull, a change is not a delivery. Each member is asked once, and the receipts say which ones have to be asked again.
  */
 import { z } from 'zod'
-import { asPolycastError, fail, serialiseError } from '../../../base/errors.ts'
+import { asPolycastError, fail, serialiseError } from '../../../../system/errors.ts'
 import { bytes } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -16,7 +16,7 @@ import type { OrderWords } from '../../../security/access/signed-order.ts'
 import { IMAGE_ACTIONS, type ImageChange, type ImageChangeOrder, type ImageReceipt } from '../image-info.ts'
 import { DOCKER_HUB, formatImage, parseImage, type ImageName } from '../reference.ts'
 import type { Changed, StoredImages } from './stored-images.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 interface Parts extends Pick<Node, 'calls'> {
   readonly stored: StoredImages

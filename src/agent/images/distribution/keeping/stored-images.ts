@@ -6,8 +6,8 @@
  *
  * Each change can be repeated after a crash. A pin is recorded after its blobs are pinned, and a removal after its blobs are gone.
  */
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import { Queues } from '../../../base/queues.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import { Queues } from '../../../../system/queues.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageAction, ImageReceipt } from '../image-info.ts'

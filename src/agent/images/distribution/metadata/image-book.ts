@@ -3,8 +3,8 @@
  * fails no pull.
  */
 import type { ServiceLog } from '../../../cluster/calls/member-calls.ts'
-import { DurableTable } from '../../../base/files/durable-table.ts'
-import { asPolycastError, isPolycastError } from '../../../base/errors.ts'
+import { DurableTable } from '../../../../system/files/durable-table.ts'
+import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
 import { ImageKnowledge, type ImageRecord } from './image-knowledge.ts'
 
 export class ImageBook {

@@ -1,7 +1,7 @@
 /** The images that were pulled here, for display. The views combine the node's records with the contents of its store. */
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { BlobGiven, ImageBlob, ImageDetail, ImageInfo, ImageOrigins } from '../image-schemas.ts'
 import type { BlobFigures, BlobOrigin, ImageKnowledge, KnownManifest, Pin, Pull, PulledName } from './image-knowledge.ts'

@@ -1,7 +1,7 @@
 /**
  * Records the pulls at this node, for display. A pull is a tag that was resolved and whose manifest was then fetched, or a digest alone.
  */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { ImageBook } from './image-book.ts'
 import type { BlobFigures, BlobOrigin } from './image-knowledge.ts'

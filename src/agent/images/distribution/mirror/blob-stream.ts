@@ -3,8 +3,8 @@
  * from the registry, bypassing the store. So a client that got a manifest also gets its blobs.
  */
 import { isFault } from '../../../../core/delivery/fault.ts'
-import { pause } from '../../../base/waiting.ts'
-import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { pause } from '../../../../system/waiting.ts'
+import { asPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import { openPassingBlob } from '../../../deliveries/contents/blobs/passing-blob.ts'
 import type { ReadableBlob, ResumingOptions } from '../../../deliveries/contents/blobs/resuming-blob.ts'
 import type { HttpSourceOptions } from '../../../transfer/sources/http-source.ts'

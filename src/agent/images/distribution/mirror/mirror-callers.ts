@@ -5,10 +5,10 @@
 import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { SETTINGS_ENGINES, usersFileOf } from '../../../../core/lib/mirror/registry-settings.ts'
-import { findMembers } from '../../../../outputs/disk/accounts.ts'
-import { SOURCE_MARK } from '../../../base/rights/source-mark.ts'
-import { hasOwnRights, peerUserOf } from '../../../base/serving/peer-user.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import { findMembers } from '../../../../system/files/accounts.ts'
+import { SOURCE_MARK } from '../../../../system/serving/source-mark.ts'
+import { hasOwnRights, peerUserOf } from '../../../../system/serving/peer-user.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { WatchedFiles } from '../settings/watched-files.ts'
 
 /** The members of the agent's group are looked up again after this time, ms. */

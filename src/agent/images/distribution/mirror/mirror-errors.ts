@@ -1,6 +1,6 @@
 /** Errors as the distribution specification has them: `{"errors":[{"code":"…","message":"…","detail":…}]}`. */
-import type { PolycastError } from '../../../base/errors.ts'
-import type { ErrorCode } from '../../../base/error-table.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
+import type { ErrorCode } from '../../../../system/error-table.ts'
 import type { RegistryResponse } from '../registry/registry-response.ts'
 import type { MirrorRequest } from './mirror-request.ts'
 

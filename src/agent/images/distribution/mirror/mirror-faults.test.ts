@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test from 'node:test'
-import { pass, until } from '../../../base/testing/test-time.ts'
+import { pass, until } from '../../../../system/testing/test-time.ts'
 import { ImageBed } from '../testing/image-bed.ts'
 import { digestOf, refuse, sendEndlessHeaders, type Fault } from '../testing/mock-registry.ts'
 

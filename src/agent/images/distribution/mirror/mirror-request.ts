@@ -7,7 +7,7 @@
  *  - Clients that use the mirror as an HTTP proxy use the target of the request.
  *  - docker names none for Docker Hub.
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { decodePercent } from '../../../transfer/sources/location.ts'
 import { isDigest, isRepositoryName, isTag, registryHost, repositoryAt, splitHost, type Repository } from '../reference.ts'
 import type { Naming } from '../settings/route-choice.ts'

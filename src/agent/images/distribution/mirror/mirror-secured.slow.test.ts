@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import test, { type TestContext } from 'node:test'
 import { blobKey, keyRanges } from '../../../deliveries/contents/blobs/blob-key.ts'
-import { passUntil } from '../../../base/testing/test-time.ts'
+import { passUntil } from '../../../../system/testing/test-time.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 import { basic, digestOf, MockRegistry, OCI_INDEX, OCI_MANIFEST, type MockManifest } from '../testing/mock-registry.ts'
 

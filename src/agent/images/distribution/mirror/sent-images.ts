@@ -1,5 +1,5 @@
 /** Finds the answers of the mirror that come from an image that was sent here. No registry is asked for these (spec 12 §12). */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'

@@ -2,7 +2,7 @@
 import type { Node } from '../../../cluster/node/node.ts'
 import type { ArrivingBlob } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import type { ByteCounter } from '../../../deliveries/orders/image-kind.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import type { PullNotes } from '../metadata/pull-notes.ts'
 import type { Descriptor } from '../oci-manifest.ts'

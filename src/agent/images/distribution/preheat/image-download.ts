@@ -5,9 +5,9 @@
  */
 import { buffer } from 'node:stream/consumers'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
-import { onAbort, pause } from '../../../base/waiting.ts'
+import { onAbort, pause } from '../../../../system/waiting.ts'
 import type { ArrivingBlob, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { BlobOrders } from '../resolving/blob-orders.ts'
 import type { ImageAccess } from '../resolving/image-access.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'

@@ -1,5 +1,5 @@
 /** Finds all blobs of an image for some platforms, through any indexes. It fails rather than name less than the image. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Descriptor, OciManifest } from '../oci-manifest.ts'
 import { ALL_PLATFORMS, entriesFor, narrowerPlatform, ownPlatform, ownVariants } from './platforms.ts'
 

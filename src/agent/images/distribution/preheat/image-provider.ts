@@ -5,7 +5,7 @@
  */
 import type { Priority } from '../../../../core/lib/priority.ts'
 import type { ArrivingBlob, Preload } from '../../../deliveries/contents/blobs/blob-supply.ts'
-import { asPolycastError, fail, type PolycastError } from '../../../base/errors.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../../system/errors.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'
 import type { Descriptor } from '../oci-manifest.ts'
 import { formatImage, type Repository } from '../reference.ts'

@@ -1,11 +1,11 @@
 /** Takes orders to bring an image to the stores of members. It resolves the image, and hands the order to the deliveries. */
 import { isDeepStrictEqual } from 'node:util'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import { isMadeId, newId } from '../../../deliveries/orders/ids.ts'
 import type { Delivery } from '../../../deliveries/orders/sending/sent-deliveries.ts'
-import { Queues } from '../../../base/queues.ts'
+import { Queues } from '../../../../system/queues.ts'
 import type { Resolved } from '../resolving/image-access.ts'
 import type { OwnCredentials } from '../resolving/own-credentials.ts'
 import { isSchema1, SCHEMA_1 } from '../oci-manifest.ts'

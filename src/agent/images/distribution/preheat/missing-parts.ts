@@ -1,5 +1,5 @@
 /** Says which part of an image is missing, and which places were asked for it. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Descriptor } from '../oci-manifest.ts'
 import { formatImage, imageAt, isDigest, type Repository } from '../reference.ts'
 import { unlessRefused, type ImageAccess, type Refusal } from '../resolving/image-access.ts'

@@ -2,9 +2,9 @@
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { allow, orderId, orderPriority } from '../../../deliveries/orders/order-requests.ts'
-import { optional, text } from '../../../base/api-fields.ts'
-import { request } from '../../../base/named-objects.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import { optional, text } from '../../../schemas/api-fields.ts'
+import { request } from '../../../schemas/named-objects.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 export type PullOrder = Inferred<typeof pullOrder>
 export const pullOrder = request('PullOrder', 'An order to bring an image to the stores of members.', {

@@ -6,7 +6,7 @@ import { receipt } from '../../../deliveries/orders/receipt-fields.ts'
 import { MAX_SHARED_CHARACTERS } from '../registry/registry-response.ts'
 import { isDigest, isRepositoryName, isTag, registryHost } from '../reference.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The most missing digests in one message. A node asks for only a few at once. */
 export const MAX_LACKS = 64

@@ -5,7 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'node:test'
-import { pass, passUntil, until } from '../../../base/testing/test-time.ts'
+import { pass, passUntil, until } from '../../../../system/testing/test-time.ts'
 import { ImageBed, type ImageNode } from '../testing/image-bed.ts'
 import { basic, digestOf, refuse } from '../testing/mock-registry.ts'
 

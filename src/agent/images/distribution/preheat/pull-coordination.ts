@@ -2,7 +2,7 @@
  * The coordinator's side of the calls about pulls. It adds manifests and keys to the offers, and supplies the parts of a private image that
  * receivers lack. That needs the login, which is only in the memory of the node that took the order. docs/specs/12-images.md §5.
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Callee } from '../../../cluster/calls/member-calls.ts'
 import type { CallOptions } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'

@@ -1,7 +1,7 @@
 /** The receiver's side of the calls about pulls. It passes them to the deliveries, and runs the fetch that those ask for. */
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { unlessAborted } from '../../../base/waiting.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
 import { NO_TICKET, type CancelResult } from '../../../deliveries/orders/delivery-messages.ts'

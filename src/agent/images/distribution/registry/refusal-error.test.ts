@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { deserialiseError, fail, serialiseError } from '../../../base/errors.ts'
+import { deserialiseError, fail, serialiseError } from '../../../../system/errors.ts'
 import { refusalError } from './refusal-error.ts'
 
 const APP = { host: 'images.example', name: 'team/app' }

@@ -1,5 +1,5 @@
 /** Turns a registry's refusal into an error of this agent. */
-import { fail, type PolycastError } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
 import { formatImage, type ImageName } from '../reference.ts'
 import type { RegistryResponse } from './registry-response.ts'
 

@@ -1,9 +1,9 @@
 /** The questions that are put to registries, with each answer reduced to a `RegistryResponse`. An unreachable registry gives status 0. */
 import type { IncomingHttpHeaders } from 'node:http'
 import { asRecord, parseJson } from '../../../../core/lib/unknown-values.ts'
-import { isPolycastError } from '../../../base/errors.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { within } from '../../../base/waiting.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { within } from '../../../../system/waiting.ts'
 import { rangeOf } from '../../../transfer/sources/http-identity.ts'
 import { mediaTypeFrom } from '../../../transfer/sources/location.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'

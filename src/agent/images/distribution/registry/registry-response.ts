@@ -1,7 +1,7 @@
 /** A registry's answer to a query, reduced to the fields that nodes pass on (docs/specs/12-images.md §1). */
 import { z } from 'zod'
 import { isDigest } from '../reference.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** A manifest that is longer in base64 is not shared, because a call may have only 1 MiB. */
 export const MAX_SHARED_CHARACTERS: number = 1000 * 1024

@@ -6,7 +6,7 @@
  */
 import { IDENTITY_TOKEN_USER, REGISTRY_TOKEN_USER } from '../../../../core/lib/mirror/token-users.ts'
 import { asRecord } from '../../../../core/lib/unknown-values.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { parseChallenges, type Challenge } from './challenge.ts'
 import { credentialKey, type Login } from './credential.ts'

@@ -4,7 +4,7 @@ import { hex, priority } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import { isDigest, isRepositoryName, registryHost, type Repository } from '../reference.ts'
 import { MAX_SHARED_CHARACTERS } from './registry-response.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** A repository, with the `placesId` of the caller's route to it. */
 export interface RoutedParams {

@@ -4,7 +4,7 @@
  * The next upstream is asked if one is down, busy or lacks the thing. A request for a tag ends at an upstream that refuses this agent or
  * whose certificate is unknown here: the engine may get in there, and the next upstream may have another image under that tag.
  */
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { BlobPlace, BlobSource } from '../../../deliveries/contents/blobs/blob-supply.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
 import { formatImage, isDigest, type Repository } from '../reference.ts'

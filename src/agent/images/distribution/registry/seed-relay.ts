@@ -1,5 +1,5 @@
 /** A member's side of `via: seeds`: a seed asks the registry in its place. No credential is passed to the seed. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { NodeCall } from '../../../cluster/calls/node-call.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'

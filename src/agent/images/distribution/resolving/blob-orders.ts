@@ -6,7 +6,7 @@
  * this node.
  */
 import type { ArrivingBlob, BlobOrder, BlobSource, BlobSupply } from '../../../deliveries/contents/blobs/blob-supply.ts'
-import { fail, isPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../../../transfer/sources/http-source.ts'
 import { MAX_SHORT_BYTES, type SharedConnections } from '../../../transfer/sources/shared-connections.ts'
 import type { ImageBook } from '../metadata/image-book.ts'

@@ -5,9 +5,9 @@
  * order can tell its members of it. Tokens are not kept: a client gets a new one for each pull, and nothing ties that to the last one.
  */
 import { scrypt } from 'node:crypto'
-import { Queues } from '../../../base/queues.ts'
+import { Queues } from '../../../../system/queues.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import type { KnownLogin } from '../metadata/access-knowledge.ts'
 import type { ImageBook } from '../metadata/image-book.ts'
 import { parseChallenges } from '../registry/challenge.ts'

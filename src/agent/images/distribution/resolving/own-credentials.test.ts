@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import { withDefaults } from '../../../transfer/sources/http-source.ts'
 import { RegistryQueries } from '../registry/registry-queries.ts'
 import { Registries, type RegistriesOptions } from '../registry/routed-registries.ts'

@@ -5,7 +5,7 @@
  * A login is often there only for its rate limit. So the node tries each repository without its credentials, and a repository that answers
  * is public. The node asks for itself, because a member could otherwise declare a repository public.
  */
-import { isLoopback } from '../../../base/addresses.ts'
+import { isLoopback } from '../../../../system/network/addresses.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Repository } from '../reference.ts'

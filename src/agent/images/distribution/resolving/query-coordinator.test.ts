@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { turns } from '../../../base/testing/test-time.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { turns } from '../../../../system/testing/test-time.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
 

@@ -5,10 +5,10 @@
  * An answer serves only the nodes that were waiting when its lease was handed out. It is then newer than their query, so no node gets an
  * outdated tag. Nodes that come meanwhile share the next lease, unless the answer can never change.
  */
-import type { Clock } from '../../../base/time/clock.ts'
-import { fail } from '../../../base/errors.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { fail } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import { pause } from '../../../base/waiting.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Reads } from '../../../deliveries/contents/read-once/read-once.ts'
 import { untilDead } from '../../../deliveries/contents/read-once/reader-watch.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail } from '../../../base/errors.ts'
-import { whenAborted } from '../../../base/waiting.ts'
+import { fail } from '../../../../system/errors.ts'
+import { whenAborted } from '../../../../system/waiting.ts'
 import type { FetchParams } from '../registry/relay-messages.ts'
 import { RelayService } from './relay-service.ts'
 

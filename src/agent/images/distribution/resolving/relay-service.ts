@@ -2,7 +2,7 @@
  * A seed's side of `via: seeds`. It asks only registries that its own settings reserve for seeds, and only by its own upstreams. So a
  * member cannot use it as a way to anywhere else. Its own credentials serve members only as own-credentials.ts allows.
  */
-import { asPolycastError, fail, isPolycastError } from '../../../base/errors.ts'
+import { asPolycastError, fail, isPolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orCancelled } from '../../../deliveries/contents/content-fetcher.ts'
 import { isTlsOrProxyFault, ofProxy } from '../../../transfer/sources/network-failure.ts'

@@ -1,5 +1,5 @@
 /** Caches which credentials may read which repository, by the registry's last answers. Only a hash of each credential is kept. */
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { credentialKey, type Credential } from '../registry/credential.ts'
 

@@ -11,7 +11,7 @@
  */
 import { z } from 'zod'
 import { remember } from '../../../../core/lib/remember.ts'
-import { within } from '../../../base/waiting.ts'
+import { within } from '../../../../system/waiting.ts'
 import type { Caller } from '../../../transfer/data-plane/data-plane.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { Coordinators } from '../../../deliveries/contents/read-once/coordinators.ts'
@@ -21,7 +21,7 @@ import { registryResponse, type RegistryResponse } from '../registry/registry-re
 import { QueryCoordinator, type Turn } from './query-coordinator.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The cache of a read coordinator, which contributes to the answers. */
 export interface QueryCache {

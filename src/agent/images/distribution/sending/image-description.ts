@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { borrowedPieces } from '../../../deliveries/contents/pieces.ts'
 import type { KnownManifest } from '../metadata/image-knowledge.ts'

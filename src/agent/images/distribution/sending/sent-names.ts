@@ -1,5 +1,5 @@
 /** Decides the names under which the images of an archive are sent. */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { MAX_SENT_IMAGES, type SentImage } from '../../../deliveries/orders/rolling/steps.ts'
 import type { ImageSet } from '../../archives/image-set.ts'
 import { isImageId } from '../../archives/listed-images.ts'

@@ -7,9 +7,9 @@ import type {
   RegistrySettingsFile,
   UpstreamSettings,
 } from '../../../../core/lib/mirror/registry-settings.ts'
-import { isLoopback, parseAddress } from '../../../base/addresses.ts'
-import { explainError } from '../../../base/errno.ts'
-import { fail, type PolycastError } from '../../../base/errors.ts'
+import { isLoopback, parseAddress } from '../../../../system/network/addresses.ts'
+import { explainError } from '../../../../system/errno.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
 import type { ProxySettings } from '../../../transfer/sources/proxies/proxy.ts'
 import type { SourceTls } from '../../../transfer/sources/source-tls.ts'
 import { DOCKER_HUB, formatImage, registryHost, type Repository } from '../reference.ts'

@@ -1,8 +1,8 @@
 /** Reads the file of the option `registries-file`. */
 import { LineCounter, parseDocument } from 'yaml'
-import { explainError } from '../../../base/errno.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import { explainError } from '../../../../system/errno.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { readHost, type SettingsSource } from './build-route.ts'
 import { checkSettings } from './settings-schema.ts'
 import { WatchedFiles } from './watched-files.ts'

@@ -7,8 +7,8 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { SettingsInput } from '../../../../core/lib/mirror/registry-settings.ts'
 import { remember } from '../../../../core/lib/remember.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { lenientTextOf } from '../../../base/files/text-file.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { lenientTextOf } from '../../../../system/files/text-file.ts'
 
 /** A file's bytes, or a directory's sorted names joined by line feeds. The object stays the same until the file changes. */
 export type FileState =

@@ -6,8 +6,8 @@
  */
 import { createPublicKey, X509Certificate, type KeyObject } from 'node:crypto'
 import { remember } from '../../../../core/lib/remember.ts'
-import { asPolycastError } from '../../../base/errors.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import { ifTooOld } from '../../../cluster/calls/compat/unknown-calls.ts'
 import { TRUST_KEY } from '../../../cluster/calls/key-calls.ts'
 import type { Calls, ServiceLog } from '../../../cluster/calls/member-calls.ts'

@@ -1,5 +1,5 @@
 /** Topics and streams of a node that is alone, on a real data plane, for tests of the HTTP API. */
-import { systemClock } from '../../../base/time/clock.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { realPlane } from '../../../transfer/data-plane/testing/real-plane.ts'
 import { ChainGossip } from '../../../cluster/gossip/chain-gossip.ts'

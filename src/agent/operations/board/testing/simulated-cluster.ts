@@ -4,10 +4,10 @@
  * Nodes are a script and no agents: each has a seeded speed and fate, and its state is a function of the time since the delivery began.
  */
 import { Random } from '../../../../core/lib/random.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import type { SwarmDetail } from '../../../transfer/data-plane/data-plane.ts'
 import type { DeliveryInfo, DeliveryMember, Receipt } from '../../../deliveries/orders/delivery-info.ts'
-import { fail, serialiseError, type ErrorBody } from '../../../base/errors.ts'
+import { fail, serialiseError, type ErrorBody } from '../../../../system/errors.ts'
 import { startHttpServer, type HttpServer } from '../../../api/http/api-server.ts'
 import type { ApiParts } from '../../../api/http/route.ts'
 import type { Member } from '../../../cluster/membership/member.ts'

@@ -1,7 +1,7 @@
 /** Each cause from evidence that shows it, and no cause from evidence that only resembles it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { fail, serialiseError } from '../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../system/errors.ts'
 import type { LaneFacts, LinkFacts, SourceFacts, TcpFacts } from '../../../transfer/data-plane/meters/transfer-facts.ts'
 import type { DeliveryInfo } from '../../../deliveries/orders/delivery-info.ts'
 import { RECORDED_MULTICAST } from '../testing/recorded-multicast.ts'

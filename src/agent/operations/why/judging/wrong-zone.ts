@@ -6,7 +6,7 @@
  * members of that zone are from each other. A wrong tag on a member that was not slow is no cause.
  */
 import { formatBytes, formatLinkRate, someNames } from '../../../../core/lib/quantities.ts'
-import { isInSubnet } from '../../../base/network/interfaces.ts'
+import { isInSubnet } from '../../../../system/network/interfaces.ts'
 import type { Verdict } from '../why-report.ts'
 import type { Place, Witness } from './evidence.ts'
 import { isBusy, isHeld, isSlow, linksOf, sideOf, touches, withMulticast, type MeasuredLink } from './measured-links.ts'

@@ -1,8 +1,8 @@
 /** A secured cluster for tests: certificates of members, and tokens with roles. */
 import { createPublicKey } from 'node:crypto'
-import { issue, makeAuthority, makeKey } from '../../../base/certificates/certificates.ts'
-import type { Authority } from '../../../base/certificates/certificates.ts'
-import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
+import { issue, makeAuthority, makeKey } from '../../../credentials/certificates/certificates.ts'
+import type { Authority } from '../../../credentials/certificates/certificates.ts'
+import type { Identity, TrustMaterial } from '../../../credentials/certificates/material.ts'
 import { writeAccessToken } from '../access-token.ts'
 
 export class TrustFixture {

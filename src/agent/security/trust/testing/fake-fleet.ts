@@ -1,7 +1,7 @@
 /** A cluster whose members a test sets by hand. Replacements go to one seed's files. */
-import { addRevocations } from '../../../base/certificates/cluster-state.ts'
-import type { Issuer } from '../../../base/certificates/issuer.ts'
-import { replacement } from '../../../base/certificates/revocations.ts'
+import { addRevocations } from '../../../credentials/certificates/cluster-state.ts'
+import type { Issuer } from '../../../credentials/certificates/issuer.ts'
+import { replacement } from '../../../credentials/certificates/revocations.ts'
 import type { Fleet } from '../machine-names.ts'
 
 /** `isSilent`: whether it fails to answer. By default only a member that is listed as alive answers. */

@@ -1,6 +1,6 @@
 /** A seed among fake members, for tests of an operator's orders and of the changes that a seed learns. */
 import { join } from 'node:path'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import type { Gossip } from '../../../cluster/gossip/gossip.ts'
 import type { Records } from '../../../cluster/records/records.ts'
 import { beginCluster } from '../secure-node.ts'

@@ -1,5 +1,5 @@
 /** Changes of seeds at a node of the fake cluster, which is not secured. */
-import { systemClock } from '../../../base/time/clock.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import { withSeedMark } from '../../../cluster/membership/member.ts'
 import type { Member } from '../../../cluster/membership/member.ts'

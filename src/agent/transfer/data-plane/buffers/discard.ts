@@ -4,8 +4,8 @@
  * for a moment instead, and go back to the data plane with the next read.
  */
 import { MessageChannel } from 'node:worker_threads'
-import { handOver } from '../../../base/threads/thread-port.ts'
-import { affordable } from '../../../base/process-limits.ts'
+import { handOver } from '../../../../system/threads/thread-port.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 
 /** Reads of this length or more get a spare buffer. A new buffer costs a page fault for each 4 KiB, which is more than the read. */
 const MIN_SPARE_READ_BYTES = 512 * 1024

@@ -3,8 +3,8 @@
  * delivery (docs/decisions/0017-memory.md). Threads and pools are shared by all deliveries, and belong to the agent's fixed part.
  */
 import type { Manifest } from '../../../../core/content/index.ts'
-import { listBytes } from '../../../base/directory-memory.ts'
-import { affordable } from '../../../base/process-limits.ts'
+import { listBytes } from '../../../../system/memory/directory-memory.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import { BYTES_PER_LANE, MIN_LANE_CONTENT_BYTES } from '../lanes/content-lanes.ts'
 
 const MIB = 1024 * 1024

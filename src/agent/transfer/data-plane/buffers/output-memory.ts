@@ -3,12 +3,12 @@
  * the memory is free. The output that follows takes over the stage's reservation.
  */
 import { MIN_EARLY_FILE_BYTES } from '../../store/content-output.ts'
-import { listBytes, requireMemoryForChanges } from '../../../base/directory-memory.ts'
-import { Reservation } from '../../../base/memory/reservation.ts'
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
-import { withLittleGarbage } from '../../../base/threads/garbage-limit.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { within } from '../../../base/waiting.ts'
+import { listBytes, requireMemoryForChanges } from '../../../../system/memory/directory-memory.ts'
+import { Reservation } from '../../../../system/memory/reservation.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
+import { withLittleGarbage } from '../../../../system/threads/garbage-limit.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { within } from '../../../../system/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { readEntryCount } from '../entry-count.ts'
 import { countChanges } from '../../store/placed/planned-changes.ts'

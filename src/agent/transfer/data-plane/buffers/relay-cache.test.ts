@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
 import { RelayCache } from './relay-cache.ts'
 import { Payload } from './slabs.ts'
 

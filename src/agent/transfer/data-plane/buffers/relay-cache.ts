@@ -4,7 +4,7 @@
  * An entry stays at least until it is written. When the cache is over its limit, the oldest written entries are evicted first.
  * Serving peers reserves nothing from the memory budget, so the caches of a thread also share one overall limit.
  */
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
 import type { Payload } from './slabs.ts'
 
 interface Entry {

@@ -2,7 +2,7 @@
  * Buffers that wait to be used again, by size; those that nobody has needed for a while are given back to the system.
  */
 import { appendTo } from '../../../../core/lib/multimaps.ts'
-import { BusyInterval } from '../../../base/time/busy-interval.ts'
+import { BusyInterval } from '../../../../system/time/busy-interval.ts'
 
 /** Buffers that were not needed for this long are given back. */
 const UNUSED_MS = 2000

@@ -6,7 +6,7 @@
  * late (measured at 500 MB/s: a fifth of the data plane's CPU, and 60 MiB more resident memory).
  */
 import { assert } from '../../../../core/lib/assert.ts'
-import { affordable } from '../../../base/process-limits.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import { SlabPool } from './slab-pool.ts'
 
 /** The size of a slab that sockets read into. */

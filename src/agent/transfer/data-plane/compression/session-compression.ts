@@ -3,8 +3,8 @@
  * that it is passed on to. Other runs are compressed for links that are slower than the codec, and then kept in the same way.
  */
 import type { CompressionWish } from '../../../../core/swarm/frames.ts'
-import { affordable } from '../../../base/process-limits.ts'
-import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
+import { descriptorOf } from '../../../../system/sockets/system-calls.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
 import type { Run } from '../lanes/thread/run-records.ts'

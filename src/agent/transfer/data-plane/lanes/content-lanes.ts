@@ -2,7 +2,7 @@
  * The lanes of one content. Its ingest and its connections share them, so a run can be sent by the lane that has it in memory.
  * The lanes are taken from the pool for the first user, and given back after the last.
  */
-import type { PolycastError } from '../../../base/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { laneFailure, type LanePool, type LaneThread, type SlowCall } from './lane-pool.ts'
 import { SharedEntries } from './shared-entries.ts'

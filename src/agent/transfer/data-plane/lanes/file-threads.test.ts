@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import { test } from 'node:test'
 import { temporaryDirectory } from '../../store/testing/store-fixture.ts'
 import { FileThreads } from './file-threads.ts'

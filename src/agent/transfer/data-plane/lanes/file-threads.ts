@@ -6,10 +6,10 @@
  * thread, if they work on the store's disk. That thread calls this disk synchronously anyway (store/disk/disk-pace.ts).
  */
 import { realpathSync } from 'node:fs'
-import type { Base } from '../../../../outputs/disk/directory.ts'
+import type { Base } from '../../../../system/files/directory.ts'
 import { runBatchHere, type EntryToCreate, type RunBatch } from '../../../../outputs/disk/file-batches.ts'
-import { mountOf } from '../../../../outputs/mounts/mount-table.ts'
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { mountOf } from '../../../../system/mounts/mount-table.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
 import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './lane-pool.ts'
 
 /** When there are more jobs than this, those of one file system share threads. */

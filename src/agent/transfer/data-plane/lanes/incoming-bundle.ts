@@ -1,5 +1,5 @@
 /** The receiving end of a bundle. It deals the sender's connections to the content's lanes, which write to the store's file. */
-import type { PolycastError } from '../../../base/errors.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
 import type { SharedWriting } from '../../store/disk/file-ranges.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import type { HeldLanes } from './content-lanes.ts'

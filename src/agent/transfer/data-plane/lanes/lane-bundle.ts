@@ -6,12 +6,12 @@
  * tell each other their totals, and the receiver acknowledges the difference. A connection that breaks ends the link, as a break of the
  * link's own connection would. The peer machines then repair the loss.
  */
-import type { PolycastError } from '../../../base/errors.ts'
-import type { Clock } from '../../../base/time/clock.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import type { HeldLanes } from './content-lanes.ts'
-import { descriptors } from './descriptors.ts'
+import { descriptors } from '../../../../system/sockets/descriptors.ts'
 import { laneFailure, type LanePool } from './lane-pool.ts'
 
 export const TOKEN_BYTES = 16

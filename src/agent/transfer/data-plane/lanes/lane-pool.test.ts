@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LifeSigns } from '../../../base/threads/life-signs.ts'
-import { systemClock } from '../../../base/time/clock.ts'
+import { LifeSigns } from '../../../../system/threads/life-signs.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
 import { LanePool } from './lane-pool.ts'
 
 test('a lane ends some time after its last content, and a call of the disk is slow once it has lasted', async (t) => {

@@ -6,15 +6,15 @@
  */
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
-import { BusyInterval } from '../../../base/time/busy-interval.ts'
-import type { Clock } from '../../../base/time/clock.ts'
-import { asPolycastError, fail, type PolycastError } from '../../../base/errors.ts'
-import { WorkerThread } from '../../../base/threads/worker-thread.ts'
+import { BusyInterval } from '../../../../system/time/busy-interval.ts'
+import type { Clock } from '../../../../system/time/clock.ts'
+import { asPolycastError, fail, type PolycastError } from '../../../../system/errors.ts'
+import { WorkerThread } from '../../../../system/threads/worker-thread.ts'
 import { threadTimes } from '../meters/cpu-times.ts'
 import type { ThreadTimes } from '../meters/transfer-facts.ts'
 import type { Lane } from './thread/lane.ts'
 import { writeTurnsFor } from './thread/write-turns.ts'
-import { mountNote } from '../../../base/errno.ts'
+import { mountNote } from '../../../../system/errno.ts'
 
 export type LaneThread = WorkerThread<Lane>
 

@@ -1,7 +1,7 @@
 /** The sending end of a bundle: one connection from each of the content's lanes. */
 import { randomBytes } from 'node:crypto'
 import { appendTo } from '../../../../core/lib/multimaps.ts'
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import type { Link } from '../links/link.ts'
 import { newLaneId, type ContentLanes } from './content-lanes.ts'
 import { LaneBundle, TOKEN_BYTES, type BundleHost } from './lane-bundle.ts'

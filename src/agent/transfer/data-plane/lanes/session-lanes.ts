@@ -3,17 +3,17 @@
  * part of a large content at a quick rate, if both nodes have cores to spare. Until the bundle is open, and if it cannot be opened, the
  * link carries the runs itself.
  */
-import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import { threadTimes } from '../meters/cpu-times.ts'
 import type { LaneObstacle, ThreadTimes } from '../meters/transfer-facts.ts'
 import { ALWAYS_LANES_BYTES, ContentLanes, MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
-import { descriptors } from './descriptors.ts'
+import { descriptors } from '../../../../system/sockets/descriptors.ts'
 import { IncomingBundle } from './incoming-bundle.ts'
 import { QUICK_BYTES_PER_SEC, type BundleHost } from './lane-bundle.ts'
 import { OutgoingBundle, type BundleSender } from './outgoing-bundle.ts'
-import { canEncryptRecords } from './record-cipher.ts'
+import { canEncryptRecords } from '../../../../system/native/record-cipher.ts'
 import type { TakenRun } from './thread/run-receiver.ts'
 import type { Run } from './thread/run-records.ts'
 

@@ -1,7 +1,7 @@
 /** The timeout of a call. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import { makeCall, type CalledNode } from './call-checks.ts'
 
 test('a call that times out says whether the port of the member is open', async () => {

@@ -2,10 +2,10 @@
  * The rules of every call, whether it goes over a link or to this node itself: its timeout, the demands on the called node's certificate,
  * and what the handler learns from the caller's certificate.
  */
-import { checkMayAnswer } from '../../../base/rights/call-rights.ts'
-import { fail } from '../../../base/errors.ts'
-import { onAbort, unlessAborted } from '../../../base/waiting.ts'
-import type { Identity } from '../../../base/certificates/material.ts'
+import { checkMayAnswer } from '../../../credentials/rights/call-rights.ts'
+import { fail } from '../../../../system/errors.ts'
+import { onAbort, unlessAborted } from '../../../../system/waiting.ts'
+import type { Identity } from '../../../credentials/certificates/material.ts'
 import type { Caller, CallOptions } from '../plane-types.ts'
 
 export interface OutgoingCall extends Omit<CallOptions, 'signal'> {

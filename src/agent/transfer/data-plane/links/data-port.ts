@@ -1,7 +1,7 @@
 /** The port for deliveries. The main thread holds it if the data plane's thread may rest, and else that thread does. */
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
-import { formatAddress } from '../../../base/addresses.ts'
-import { fromErrno } from '../../../base/errno.ts'
+import { formatAddress } from '../../../../system/network/addresses.ts'
+import { fromErrno } from '../../../../system/errno.ts'
 
 /** Listens, and passes on each connection before anything is read from it. Rejects with `address-in-use` or `address-unusable`. */
 export function openDataPort(

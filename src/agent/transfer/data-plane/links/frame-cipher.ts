@@ -7,7 +7,7 @@
  */
 import type { Socket } from 'node:net'
 import { Slab } from '../buffers/slabs.ts'
-import { RecordCipher, TAG_BYTES } from '../lanes/record-cipher.ts'
+import { RecordCipher, TAG_BYTES } from '../../../../system/native/record-cipher.ts'
 
 /** The first bytes of a frame, which stay readable. */
 const LENGTH_BYTES = 4

@@ -7,7 +7,7 @@
  */
 import { FRAME_HEADER_BYTES, FRAME_TYPES, maxBodyBytes } from '../../../../core/swarm/frames.ts'
 import { wireError, type WireError } from '../../../../core/wire/wire-error.ts'
-import { TAG_BYTES } from '../lanes/record-cipher.ts'
+import { TAG_BYTES } from '../../../../system/native/record-cipher.ts'
 import type { FrameCipher } from './frame-cipher.ts'
 import { Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 

@@ -7,7 +7,7 @@
  */
 import { connect, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
-import { readInto, type OnRead } from '../../../base/files/read-into.ts'
+import { readInto, type OnRead } from '../../../../system/files/read-into.ts'
 import type { Link } from './link.ts'
 
 /** The destination of a socket's bytes. `link` is set once the link exists. */

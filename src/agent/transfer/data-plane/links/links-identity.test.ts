@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import test from 'node:test'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { hello, LinksNode, speakTo, until } from '../testing/links-node.ts'
 import { RIVAL_MS } from './links.ts'
 

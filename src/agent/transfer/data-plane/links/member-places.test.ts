@@ -4,7 +4,7 @@ import { createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import test from 'node:test'
 import { TrustFixture } from '../../../security/access/testing/trust-fixture.ts'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { realPlane } from '../testing/real-plane.ts'
 
 test('an address that a ticket or a call names is dialled only once gossip has it for a member', async (t) => {

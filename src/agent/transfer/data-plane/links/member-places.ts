@@ -2,10 +2,10 @@
  * The members' addresses, as gossip reports them. In a secured cluster no other address is dialled. So a member cannot make this node
  * connect to a machine that only this node can reach.
  */
-import { fail } from '../../../base/errors.ts'
-import { within } from '../../../base/waiting.ts'
-import { awakeClock } from '../../../base/time/clock.ts'
-import { Listeners } from '../../../base/listeners.ts'
+import { fail } from '../../../../system/errors.ts'
+import { within } from '../../../../system/waiting.ts'
+import { awakeClock } from '../../../../system/time/clock.ts'
+import { Listeners } from '../../../../system/listeners.ts'
 import { outboundName } from '../../../../core/lib/outbound-address.ts'
 
 /** The swarm address of a member, `host:port`. */

@@ -3,12 +3,12 @@
  * Anybody can connect, so both have limits. Few nodes are ever asked for certificates, so those modules are loaded only then.
  */
 import type { TLSSocket } from 'node:tls'
-import type { Admission, Issuer } from '../../../base/certificates/issuer.ts'
-import type { ReachTrial } from '../../../base/certificates/join-protocol.ts'
-import type { LogFunction } from '../../../base/coded-log.ts'
-import { SharedPlaces } from '../../../base/network/shared-places.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { Throttle } from '../../../base/time/throttle.ts'
+import type { Admission, Issuer } from '../../../credentials/certificates/issuer.ts'
+import type { ReachTrial } from '../../../credentials/certificates/join-protocol.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
+import { SharedPlaces } from '../../../../system/network/shared-places.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { Throttle } from '../../../../system/time/throttle.ts'
 
 /**
  * Machines that may ask at the same time. Beyond that, the address with the most of them loses its newest, since the older ones may be
@@ -55,9 +55,9 @@ export class Strangers {
     this.#applicants.take(socket, socket.remoteAddress)?.destroy()
     if (socket.destroyed) return
     const [{ serveJoin }, { Issuer }, { ADMIT, TRY_REACH }] = await Promise.all([
-      import('../../../base/certificates/join-server.ts'),
-      import('../../../base/certificates/issuer.ts'),
-      import('../../../base/certificates/join-protocol.ts'),
+      import('../../../credentials/certificates/join-server.ts'),
+      import('../../../credentials/certificates/issuer.ts'),
+      import('../../../credentials/certificates/join-protocol.ts'),
     ])
     if (socket.destroyed) return
     this.#issuer ??= new Issuer(this.#dataDirectory)

@@ -7,9 +7,9 @@
  */
 import type { Socket } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { SharedPlaces } from '../../../base/network/shared-places.ts'
-import { monotonicClock, type Clock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import { SharedPlaces } from '../../../../system/network/shared-places.ts'
+import { monotonicClock, type Clock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 
 /** Beyond this, the address with the most visitors loses its oldest, since members need only milliseconds. */
 export const MAX_VISITORS = 2048

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
-import { systemCalls } from '../../multicast/sockets/system-calls.ts'
+import { systemCalls } from '../../../../system/sockets/system-calls.ts'
 import { WakeThreshold } from './wake-threshold.ts'
 
 test('the system is asked once for each change, and not for a socket that is closed', () => {

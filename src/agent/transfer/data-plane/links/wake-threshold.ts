@@ -5,7 +5,7 @@
  * Node has no call for this. Without koffi the process is woken for every piece.
  */
 import type { Socket } from 'node:net'
-import { descriptorOf, systemCalls, type SystemCalls } from '../../multicast/sockets/system-calls.ts'
+import { descriptorOf, systemCalls, type SystemCalls } from '../../../../system/sockets/system-calls.ts'
 
 /** SOL_SOCKET and SO_RCVLOWAT. */
 const LEVEL = 1

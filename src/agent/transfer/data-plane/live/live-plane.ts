@@ -2,10 +2,10 @@
  * The parts of chains as the main thread sees them. A part is a growing content whose author cuts the chunks itself, and whose receivers
  * may begin in the middle (docs/specs/16-chains.md §3). The data plane does not look into the chunks.
  */
-import { handOver, type Remote } from '../../../base/threads/thread-port.ts'
+import { handOver, type Remote } from '../../../../system/threads/thread-port.ts'
 import type { Ticket } from '../plane-types.ts'
 import type { LiveParts } from './live-parts.ts'
-import { Forwarder } from '../../../base/threads/forwarder.ts'
+import { Forwarder } from '../../../../system/threads/forwarder.ts'
 
 /** A part that comes to this node by its swarm. */
 export interface FollowedPart {

@@ -4,7 +4,7 @@
  * Linux tells them in /proc/thread-self/schedstat (Documentation/scheduler/sched-stats.rst) and in the file cpu.stat of the control group.
  * Elsewhere the event loop's active time stands for the use, and no waits are known.
  */
-import { groupFolders, readSystemFile as read } from '../../../base/process-limits.ts'
+import { groupFolders, readSystemFile as read } from '../../../../system/memory/process-limits.ts'
 import type { CpuFacts, ThreadTimes } from './transfer-facts.ts'
 
 /** The times of the calling thread. */

@@ -1,5 +1,5 @@
 /** Measures the sending side of one transfer's links, by peer. A link may be older than the transfer, so differences are added up. */
-import { descriptorOf } from '../../multicast/sockets/system-calls.ts'
+import { descriptorOf } from '../../../../system/sockets/system-calls.ts'
 import type { DetachedConnection, Link } from '../links/link.ts'
 import { tcpTotals } from './tcp-totals.ts'
 import type { LinkFacts, TcpFacts } from './transfer-facts.ts'

@@ -1,5 +1,5 @@
 /** The kernel's totals of a connection: TCP_INFO of tcp(7). Node has no call for it, so they are unknown where koffi is missing. */
-import { systemCalls } from '../../multicast/sockets/system-calls.ts'
+import { systemCalls } from '../../../../system/sockets/system-calls.ts'
 import type { TcpFacts } from './transfer-facts.ts'
 
 /** IPPROTO_TCP and TCP_INFO. */

@@ -5,7 +5,7 @@
 import { z } from 'zod'
 import { YIELD_CAUSES } from '../../../../core/lib/priority.ts'
 import { CHOICE_REASONS, type Choice } from '../../../../core/multicast/choice/way-choice.ts'
-import type { Inferred } from '../../../base/inferred.ts'
+import type { Inferred } from '../../../schemas/inferred.ts'
 import { MAX_OUTPACED, OFFSITE_LIMIT_KINDS, RATE_LIMIT_KINDS } from './transfer-limits.ts'
 
 const optional = z.exactOptional

@@ -1,5 +1,5 @@
 /** The meters of this node's running transfers, and the facts of the last ones that have ended. They are kept in memory only. */
-import { usableCores } from '../../../base/process-limits.ts'
+import { usableCores } from '../../../../system/memory/process-limits.ts'
 import type { LanePool } from '../lanes/lane-pool.ts'
 import { cpuTimes } from './cpu-times.ts'
 import type { Link } from '../links/link.ts'

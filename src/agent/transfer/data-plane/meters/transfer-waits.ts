@@ -1,7 +1,7 @@
 /** Says what a transfer without progress waits for. Each answer completes the sentence "It waits for …". */
 import { rivalText } from '../../../../core/lib/yielding-words.ts'
 import { formatBytes } from '../../../../core/lib/quantities.ts'
-import { STANDSTILL_MS } from '../../../base/time/standstill.ts'
+import { STANDSTILL_MS } from '../../../../system/time/standstill.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import type { Session } from '../sessions/session.ts'
 import type { TransferParts } from '../sessions/fetching.ts'

@@ -9,7 +9,7 @@ import { Findings } from './network-findings.ts'
 import { LimitShares } from './limit-shares.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
 import { FakeSessions } from '../testing/fake-sessions.ts'
-import { until } from '../../../base/testing/test-time.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import type { MulticastPart, MulticastSession } from './multicast-hosts.ts'
 
 const INVITATION = encodeInvitation({

@@ -6,7 +6,7 @@ import type { SenderStatus } from '../../../../core/multicast/packets/session-ma
 import { REPEATS_FOR_LATE } from '../../../../core/multicast/payload/needs.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { ReachedNode } from '../data-plane.ts'
-import { ManualClock } from '../../../base/testing/manual-clock.ts'
+import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import { FakeSessions, type FakeSender } from '../testing/fake-sessions.ts'
 import type { NextBlock } from './multicast-blocks.ts'
 import { MulticastOrigin } from './multicast-origin.ts'

@@ -8,7 +8,7 @@
  */
 import { appendTo } from '../../../../core/lib/multimaps.ts'
 import { ReceiverLimits } from '../../../../core/multicast/rate/receiver-limits.ts'
-import { Throttle } from '../../../base/time/throttle.ts'
+import { Throttle } from '../../../../system/time/throttle.ts'
 import type { ReachedNode } from '../plane-types.ts'
 import { Sending } from './multicast-sending.ts'
 import { WayChooser } from './way-chooser.ts'

@@ -9,7 +9,7 @@ import { pickGroup } from '../../../../core/multicast/packets/group-addresses.ts
 import { encodeInvitation } from '../../../../core/multicast/packets/invitation.ts'
 import type { SenderStatus } from '../../../../core/multicast/packets/session-machine-types.ts'
 import { REPEATS_FOR_LATE } from '../../../../core/multicast/payload/needs.ts'
-import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { asPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import { keyIdOf } from '../../multicast/session/session-cipher.ts'
 import type { SenderHandle } from '../../multicast/session/session-client.ts'
 import type { SenderEvent } from '../../multicast/session/session-protocol.ts'

@@ -4,7 +4,7 @@
  */
 import type { ReachEntry } from '../../../../core/multicast/reach/reach-types.ts'
 import type { ReachedNode } from '../plane-types.ts'
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 
 export interface ReachRelayParts {
   /** A session pays off with at least this many receivers. */

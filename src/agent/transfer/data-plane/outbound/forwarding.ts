@@ -3,10 +3,10 @@
  * The first seed adds the caller's identity and checks its rights, and the last seed checks the called member's certificate.
  * Only seeds are trusted to do either.
  */
-import { checkMayMake } from '../../../base/rights/call-rights.ts'
-import { fail } from '../../../base/errors.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { pause, within } from '../../../base/waiting.ts'
+import { checkMayMake } from '../../../credentials/rights/call-rights.ts'
+import { fail } from '../../../../system/errors.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { pause, within } from '../../../../system/waiting.ts'
 import { checkCalled, makeCall, type OutgoingCall } from '../links/call-checks.ts'
 import { FORWARD_CALL } from '../links/link-calls.ts'
 import type { Link } from '../links/link.ts'

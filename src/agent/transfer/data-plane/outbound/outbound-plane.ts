@@ -5,14 +5,14 @@
  * Calls from and to an outbound member go through seeds. Chunks travel on an ordinary link, which the outbound side dials, either because
  * it needs one or because it is asked to. Two outbound members at the same site dial each other. Otherwise they meet at a seed.
  */
-import type { StandingEvent } from '../../../base/rights/member-limits.ts'
+import type { StandingEvent } from '../../../credentials/rights/member-limits.ts'
 import { isOutboundAddress, outboundAddress } from '../../../../core/lib/outbound-address.ts'
-import type { TrustMaterial } from '../../../base/certificates/material.ts'
-import { hasSeedRole } from '../../../base/certificates/peer-check.ts'
-import { explainError, explainOutermost } from '../../../base/errno.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import type { TrustMaterial } from '../../../credentials/certificates/material.ts'
+import { hasSeedRole } from '../../../credentials/certificates/peer-check.ts'
+import { explainError, explainOutermost } from '../../../../system/errno.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 import { FORWARD_CALL } from '../links/link-calls.ts'
 import { clockIn, refuse, type Sealed } from '../links/link-seal.ts'

@@ -1,6 +1,6 @@
 /** Reads a fixed number of bytes from a socket. */
 import type { Socket } from 'node:net'
-import { onAbort } from '../../../base/waiting.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 
 /** Reads exactly `count` bytes. Later bytes belong to the next user of the connection. */
 export function readExactly(socket: Socket, count: number, signal: AbortSignal): Promise<Buffer> {

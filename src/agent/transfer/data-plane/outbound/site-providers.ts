@@ -3,8 +3,8 @@
  * its neighbours, would otherwise fetch a second copy over the site's line, because its tracker knows only the peers that are there now.
  */
 import { asStrings } from '../../../../core/lib/unknown-values.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import type { MemberPlaces } from '../links/member-places.ts'
 import type { Unchecked } from '../links/swarm-calls.ts'
 import type { Ticket } from '../plane-types.ts'

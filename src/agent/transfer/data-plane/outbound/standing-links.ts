@@ -2,13 +2,13 @@
  * The standing links of this node: its one link to a seed if it is an outbound member, or as a seed those of its members
  * (docs/specs/22-outbound.md §2). They carry calls and gossip's messages, and never chunks. So no delivery delays a call.
  */
-import { issuedAt } from '../../../base/certificates/certificates.ts'
+import { issuedAt } from '../../../credentials/certificates/certificates.ts'
 import { copyBytes } from '../../../../core/lib/bytes.ts'
 import { HEARTBEAT_MS, type StandingOutput } from '../../../../core/gossip/outbound/outbound-types.ts'
-import type { StandingEvent } from '../../../base/rights/member-limits.ts'
+import type { StandingEvent } from '../../../credentials/rights/member-limits.ts'
 import { FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import { LinksMachine } from '../../../../core/swarm/links/links-machine.ts'
-import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
+import { DeadlineTimer } from '../../../../system/time/deadline-timer.ts'
 import type { LinkCalls } from '../links/link-calls.ts'
 import { LinkRates } from '../links/link-rates.ts'
 import type { LinkSeal, Sealed } from '../links/link-seal.ts'

@@ -5,14 +5,14 @@
  * The addresses that the operator gave come first, since they may be the only ones that a firewall or a proxy lets through.
  * The one that has led to a seed is the member's entrance. Through it, that seed splices a connection to any member that cannot be dialled.
  */
-import { formatAddress, isUnspecified, parseAddress } from '../../../base/addresses.ts'
-import { readGiven, readSeedPlaces } from '../../../base/certificates/seed-places.ts'
-import { TrustFiles } from '../../../base/certificates/trust-files.ts'
-import { firstWay } from '../../../base/first-way.ts'
-import { explainFailure } from '../../../base/network/connection-failure.ts'
-import { dialHost, dialPath } from '../../../base/network/dial.ts'
-import { lanMark } from '../../../base/network/lan-mark.ts'
-import { SilenceTimer } from '../../../base/time/silence-timer.ts'
+import { formatAddress, isUnspecified, parseAddress } from '../../../../system/network/addresses.ts'
+import { readGiven, readSeedPlaces } from '../../../credentials/certificates/seed-places.ts'
+import { TrustFiles } from '../../../credentials/certificates/trust-files.ts'
+import { firstWay } from '../../../../system/first-way.ts'
+import { explainFailure } from '../../../../system/network/connection-failure.ts'
+import { dialHost, dialPath } from '../../../../system/network/dial.ts'
+import { lanMark } from '../../../../system/network/lan-mark.ts'
+import { SilenceTimer } from '../../../../system/time/silence-timer.ts'
 import { connectOutwards, waysTried } from '../../sources/proxies/tunnel.ts'
 import type { OutboundSettings, WorkerOptions } from '../data-plane-protocol.ts'
 import type { Purpose, Sealed } from '../links/link-seal.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { descriptorOf, systemCalls } from '../../multicast/sockets/system-calls.ts'
+import { descriptorOf, systemCalls } from '../../../../system/sockets/system-calls.ts'
 import { pacePackets } from './kernel-pacing.ts'
 
 const skip = process.platform !== 'linux' || systemCalls() === undefined ? 'it needs Linux and koffi' : false

@@ -4,7 +4,7 @@
  * CUBIC sends a whole run at the rate of the interface. When the runs of several senders meet, they overflow the receiver's buffer
  * although its link has room. On a long path a connection then needs many seconds to regain its window.
  */
-import { systemCalls } from '../../multicast/sockets/system-calls.ts'
+import { systemCalls } from '../../../../system/sockets/system-calls.ts'
 
 /** SOL_SOCKET and SO_MAX_PACING_RATE of socket(7). */
 const LEVEL = 1

@@ -3,9 +3,9 @@
  * files has a cutter in each lane. This thread cuts streams, short contents, and large ones as long as its own links send the runs.
  */
 import { HASH_BYTES, type ManifestAuthor } from '../../../../core/content/index.ts'
-import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
-import { unlessAborted } from '../../../base/waiting.ts'
-import { affordable } from '../../../base/process-limits.ts'
+import { DeadlineTimer } from '../../../../system/time/deadline-timer.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 import type { BlockCutter } from '../lanes/block-cutter.ts'
 import { ALWAYS_LANES_BYTES, MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'

@@ -1,8 +1,8 @@
 /** The three places from which an ingest takes its blocks: files of this machine, a download in the store's file, and a stream's memory. */
 import type { ManifestAuthor } from '../../../../core/content/index.ts'
-import { fail } from '../../../base/errors.ts'
-import { rethrow } from '../../../base/errno.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { fail } from '../../../../system/errors.ts'
+import { rethrow } from '../../../../system/errno.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { cancelledBy } from '../../sources/cancel.ts'
 import type { Download } from '../../sources/ranges/download-target.ts'
 import { requireSteady } from '../../sources/steady-file.ts'

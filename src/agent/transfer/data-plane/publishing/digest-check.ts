@@ -1,6 +1,6 @@
 /** Compares the bytes of a source with the digests that were announced for them. */
-import { Blake3Hasher } from '../../../base/blake-hash.ts'
-import { fail } from '../../../base/errors.ts'
+import { Blake3Hasher } from '../../../../system/native/blake-hash.ts'
+import { fail } from '../../../../system/errors.ts'
 
 /** A stretch of a content, such as one of its files. Besides those of `Digests`, its digest may be `git:…`, the id of a blob in Git. */
 export interface Stretch {

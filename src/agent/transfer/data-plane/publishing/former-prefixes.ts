@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { FAMILY_DIGITS, type Listing } from '../../sources/kinds/listed-source.ts'
 import type { ListedObject } from '../../sources/s3/bucket-listing.ts'
 import { markOf } from '../../sources/s3/prefix-tree.ts'

@@ -5,7 +5,7 @@
  * The local bytes came under another manifest, whose author is gone. That manifest proves only that they are the bytes that the first
  * reader got. The caller has to check the digest of the whole, or know that the source still has the version of that reading.
  */
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 
 /** A content of which this node has some bytes. */

@@ -8,7 +8,7 @@
  */
 import { averageChunkBytes, buildSealed, type Manifest, type ManifestAuthor } from '../../../../core/content/index.ts'
 import { toHex } from '../../../../core/lib/bytes.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { StoredContent, Store } from '../../store/contract.ts'
 import { KeptBytes } from '../../store/placed/kept-bytes.ts'
 import { openSource } from '../../store/placed/placed-source.ts'

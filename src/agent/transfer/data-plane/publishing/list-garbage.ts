@@ -1,5 +1,5 @@
-import { returnFreeMemory } from '../../../base/threads/free-memory.ts'
-import { OWN_HEAP } from '../../../base/threads/rest-collector.ts'
+import { returnFreeMemory } from '../../../../system/threads/free-memory.ts'
+import { OWN_HEAP } from '../../../../system/threads/rest-collector.ts'
 
 /** The lists of so many files take several megabytes. */
 const MIN_FILES = 50_000

@@ -6,8 +6,8 @@
  * each costs a round trip.
  */
 import { setMaxListeners } from 'node:events'
-import { onAbort } from '../../../base/waiting.ts'
-import { affordable } from '../../../base/process-limits.ts'
+import { onAbort } from '../../../../system/waiting.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import { openConnections, type HttpSourceOptions } from '../../sources/http-source.ts'
 import type { Listing, OpenObjects, SignObjects } from '../../sources/kinds/listed-source.ts'

@@ -1,7 +1,7 @@
 /** Lists the files that are at a destination before its first delivery, because they may hold most of the content. */
 import { constants } from 'node:fs'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
-import { errnoOf } from '../../../base/errno.ts'
+import { errnoOf } from '../../../../system/errno.ts'
 import { throwIfCancelled } from '../../sources/cancel.ts'
 import type { QuickFiles } from '../../sources/quick-files.ts'
 

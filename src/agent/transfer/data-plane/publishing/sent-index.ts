@@ -3,7 +3,7 @@
  * same stamp need not be read again. Losing an index is safe, because the directory is then read whole.
  *
  *   FOLDER/HASH   the index of one directory; HASH is made of its path
- *   file          records (base/files/file-framing.ts) in the format of node:v8: `Head`, then the parts of the list of files
+ *   file          records (system/files/file-framing.ts) in the format of node:v8: `Head`, then the parts of the list of files
  */
 import { createHash, randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
@@ -12,7 +12,7 @@ import { deserialize, serialize } from 'node:v8'
 import { pathToBytes } from '../../../../core/lib/path-bytes.ts'
 import { FileList, type FileColumns } from '../../../../outputs/disk/file-list.ts'
 import { PathIndexes } from '../../../../outputs/disk/path-indexes.ts'
-import { decodeRecords, encodeRecord, STORE_FRAMING } from '../../../base/files/file-framing.ts'
+import { decodeRecords, encodeRecord, STORE_FRAMING } from '../../../../system/files/file-framing.ts'
 import { isSettled } from '../../sources/source-file.ts'
 import type { Watched } from '../../sources/watched-call.ts'
 import type { ChunkList, EarlierChunks } from './file-chunks.ts'

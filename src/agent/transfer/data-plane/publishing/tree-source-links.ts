@@ -1,10 +1,10 @@
 /** Follows the symbolic links of a directory that is sent with their targets. */
 import { statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { nativePath, realPath } from '../../../../outputs/native-path.ts'
-import { errnoOf } from '../../../base/errno.ts'
-import { fail } from '../../../base/errors.ts'
-import { refuseSecrets } from '../../../base/keys/own-secrets.ts'
+import { nativePath, realPath } from '../../../../system/files/native-path.ts'
+import { errnoOf } from '../../../../system/errno.ts'
+import { fail } from '../../../../system/errors.ts'
+import { refuseSecrets } from '../../../credentials/keys/own-secrets.ts'
 import { sentMode } from '../../sources/sent-mode.ts'
 
 /**

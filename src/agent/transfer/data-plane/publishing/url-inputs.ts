@@ -5,8 +5,8 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Priority } from '../../../../core/lib/priority.ts'
-import { asPolycastError, fail } from '../../../base/errors.ts'
-import { awakeClock } from '../../../base/time/clock.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
+import { awakeClock } from '../../../../system/time/clock.ts'
 import { createSource, registryHeadTimeoutMs, withDefaults, type HttpSourceOptions } from '../../sources/http-source.ts'
 import { isRedirectedElsewhere, parseValidator, restsOnFixedDate } from '../../sources/http-identity.ts'
 import { DEFAULT_MEDIA_TYPE, showUrl } from '../../sources/location.ts'

@@ -1,7 +1,7 @@
 /** The limits of the option `offsite-rate`, and the peers and sources that they cover: those outside this node's site. */
 import { lookup } from 'node:dns/promises'
 import { siteOf, zoneOf } from '../../../../core/lib/site.ts'
-import { formatAddress, isLoopback } from '../../../base/addresses.ts'
+import { formatAddress, isLoopback } from '../../../../system/network/addresses.ts'
 import type { MemberPlace } from '../links/member-places.ts'
 import { RateLimit } from './rate-limit.ts'
 

@@ -1,5 +1,5 @@
 /** The state that outlives the data plane's thread. The main thread answers from it during a rest, and gives it to the next thread. */
-import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
+import type { DataPlaneStats } from '../../../monitoring/metrics.ts'
 import type { ContentInfo } from '../../store/content-info.ts'
 import type { LinkRate, SwarmDetail } from '../plane-types.ts'
 import type { TransferFacts } from '../meters/transfer-facts.ts'

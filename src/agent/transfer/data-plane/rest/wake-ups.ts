@@ -3,7 +3,7 @@
  * after the other. A wake-up is a connection that stays silent for a moment and then closes. It has no other effect on any version.
  */
 import { connect, type Socket } from 'node:net'
-import { parseAddress } from '../../../base/addresses.ts'
+import { parseAddress } from '../../../../system/network/addresses.ts'
 
 /** The most wake-ups at a time. Further ones are skipped: a delivery to so many takes longer than a start anyway. */
 const MAX_WAKE_UPS = 256

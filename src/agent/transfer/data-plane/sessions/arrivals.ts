@@ -3,7 +3,7 @@
  * they need, so a reader that starts in the middle does not wait for all earlier ones.
  */
 import type { Ranges } from '../../../../core/swarm/ranges.ts'
-import { unlessAborted } from '../../../base/waiting.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import { chunksOf } from '../../store/verification.ts'
 

@@ -4,7 +4,7 @@
  *
  * It does not decide which chunks are requested from which peer. An error of the store ends the session.
  */
-import { affordable } from '../../../base/process-limits.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Link } from '../links/link.ts'
 import { RelayCache } from '../buffers/relay-cache.ts'

@@ -3,9 +3,9 @@
  * It also answers other nodes that ask for a head.
  */
 import type { Manifest } from '../../../../core/content/index.ts'
-import { fail, withDamage } from '../../../base/errors.ts'
-import { unlessAborted } from '../../../base/waiting.ts'
-import { Reservation } from '../../../base/memory/reservation.ts'
+import { fail, withDamage } from '../../../../system/errors.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
+import { Reservation } from '../../../../system/memory/reservation.ts'
 import { fetchingBytes } from '../buffers/memory-needs.ts'
 import { NO_PROGRESS, type Caller, type CompletedTransfer, type FetchOptions, type ProgressListener, type Ticket } from '../plane-types.ts'
 import { headOf, manifestOf } from '../content-heads.ts'

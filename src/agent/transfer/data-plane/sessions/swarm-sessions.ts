@@ -5,8 +5,8 @@
 import type { Priority } from '../../../../core/lib/priority.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { wrongChunkIn } from '../../../../core/swarm/neighbourhood.ts'
-import { whenAborted } from '../../../base/waiting.ts'
-import { fail, serialiseError, withDamage } from '../../../base/errors.ts'
+import { whenAborted } from '../../../../system/waiting.ts'
+import { fail, serialiseError, withDamage } from '../../../../system/errors.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Caller, SwarmListener, SwarmPeerProgress } from '../plane-types.ts'
 import { DeliveryRates } from '../rates/delivery-rates.ts'
@@ -23,7 +23,7 @@ import { SwarmDetails } from '../meters/swarm-details.ts'
 import { TransferMeters } from '../meters/transfer-meters.ts'
 import { UnderWay } from '../meters/under-way.ts'
 import type { NodeParts } from '../node-parts.ts'
-import type { DataPlaneStats } from '../../../base/monitoring/metrics.ts'
+import type { DataPlaneStats } from '../../../monitoring/metrics.ts'
 
 /** `swarmId` is by default the content's id in the store. */
 type SessionStart = Partial<Pick<SessionOptions, 'swarmId' | 'multicastWaitMs' | 'receivers'>>

@@ -1,6 +1,6 @@
 /** Connects a session with a tracker of its swarm. It dials when `TrackerDials` says so. */
 import { TrackerDials } from '../../../../core/swarm/links/link-dials.ts'
-import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
+import { DeadlineTimer } from '../../../../system/time/deadline-timer.ts'
 import type { Link } from '../links/link.ts'
 
 export interface TrackerContactOptions {

@@ -2,8 +2,8 @@
  * Counts the bytes of all TCP connections of this process, as the kernel has sent and received them. Links, lanes, splices and downloads
  * from sources live in many threads, but share one table of descriptors. The threads' own counts would be off by the sockets' buffers.
  */
-import { fromCLibrary } from '../../../base/files/c-library.ts'
-import { ipText } from '../../../base/ip-bytes.ts'
+import { fromCLibrary } from '../../../../system/native/c-library.ts'
+import { ipText } from '../../../../system/network/ip-bytes.ts'
 import { tcpBytes, type TcpBytes } from '../meters/tcp-totals.ts'
 import { listSystemFolder, type Bytes } from './interface-counters.ts'
 

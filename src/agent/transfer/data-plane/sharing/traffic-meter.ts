@@ -4,7 +4,7 @@
  */
 import type { Traffic } from '../../../../core/sharing/interface-share.ts'
 import type { Direction } from '../../../../core/sharing/sharing-machine.ts'
-import { linkAttribute, listAddresses, type InterfaceAddress } from '../../../base/network/interfaces.ts'
+import { linkAttribute, listAddresses, type InterfaceAddress } from '../../../../system/network/interfaces.ts'
 import { cardsOf, interfaceCounters, multicastBytes, type Bytes, type Counters } from './interface-counters.ts'
 import { OwnConnections, type Moved } from './own-connections.ts'
 

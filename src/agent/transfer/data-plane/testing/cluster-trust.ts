@@ -1,7 +1,7 @@
 /** Trust material of a cluster that exists for a test alone. */
 import { createPublicKey } from 'node:crypto'
-import { issue, makeAuthority, makeKey, type Authority, type Grant } from '../../../base/certificates/certificates.ts'
-import type { Identity, TrustMaterial } from '../../../base/certificates/material.ts'
+import { issue, makeAuthority, makeKey, type Authority, type Grant } from '../../../credentials/certificates/certificates.ts'
+import type { Identity, TrustMaterial } from '../../../credentials/certificates/material.ts'
 
 export class ClusterTrust {
   readonly authority: Authority = makeAuthority(Date.now())

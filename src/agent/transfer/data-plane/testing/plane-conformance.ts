@@ -5,9 +5,9 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { test, type TestContext } from 'node:test'
-import { isConnectionRefused } from '../../../base/errno.ts'
-import { fail } from '../../../base/errors.ts'
-import { gate, until } from '../../../base/testing/test-time.ts'
+import { isConnectionRefused } from '../../../../system/errno.ts'
+import { fail } from '../../../../system/errors.ts'
+import { gate, until } from '../../../../system/testing/test-time.ts'
 import type { DataPlane, SwarmPeerProgress, Ticket } from '../data-plane.ts'
 
 /** Two data planes named `a` and `b`, and a source that both reach. */

@@ -1,7 +1,7 @@
 /** Settings of a data plane on loopback, for tests. */
 import { hostFacts } from '../../../operations/config/load.ts'
 import { resolveConfig } from '../../../operations/config/resolve.ts'
-import type { TrustMaterial } from '../../../base/certificates/material.ts'
+import type { TrustMaterial } from '../../../credentials/certificates/material.ts'
 import { dataPlaneSettings } from '../../../operations/config/worker-settings.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
 

@@ -5,7 +5,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { NONCE_BYTES, type Keyring } from '../../../../core/gossip/codec/keyring.ts'
 import { PROOF_BYTES, type DiscoveryKey } from '../../../../core/multicast/discovery/membership-proof.ts'
-import { aesGcm } from '../../../base/keys/gossip-cipher.ts'
+import { aesGcm } from '../../../credentials/keys/gossip-cipher.ts'
 import { derivedKey, derivedOf, openWithAny, sealWith } from '../ring-cipher.ts'
 
 const KEY_BYTES = 32

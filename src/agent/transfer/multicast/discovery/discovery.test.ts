@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
-import { ipText } from '../../../base/ip-bytes.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
+import { ipText } from '../../../../system/network/ip-bytes.ts'
 import { wantedLinks } from './discovery.ts'
 
 function one(name: string, address: string, prefixBits: number): NetworkInterface {

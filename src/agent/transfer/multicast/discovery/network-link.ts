@@ -5,7 +5,7 @@
  * A socket may fail to open, because another program holds the port or the interface has just gone. It is then retried for as long as the
  * link lasts, while the other sockets keep working.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
 import type { Random } from '../../../../core/lib/random.ts'
 import {
   DiscoveryBeacon,
@@ -17,13 +17,13 @@ import { MdnsLink, type Browse, type MdnsLinkInput, type MdnsLinkOutput } from '
 import { MDNS_PORT } from '../../../../core/multicast/discovery/mdns-responder.ts'
 import type { ClusterIdentity, Discovered } from '../../../../core/multicast/discovery/membership-proof.ts'
 import type { Offer } from '../../../../core/multicast/discovery/service-records.ts'
-import { explainError } from '../../../base/errno.ts'
-import type { GossipClock } from '../../../base/time/gossip-clock.ts'
-import { ipBytes } from '../../../base/ip-bytes.ts'
-import { MachineDriver } from '../../../base/time/machine-driver.ts'
+import { explainError } from '../../../../system/errno.ts'
+import type { GossipClock } from '../../../../system/time/gossip-clock.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
+import { MachineDriver } from '../../../../system/time/machine-driver.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
 import { hasLostGroup } from '../sockets/joined-groups.ts'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
 import { EVERYBODY, openBroadcastSocket, openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { UdpSocket } from '../sockets/udp-socket.ts'
 

@@ -1,6 +1,6 @@
 import type { LinkReport, PeerView } from '../../../../core/multicast/reach/reach-types.ts'
-import type { PolycastError } from '../../../base/errors.ts'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
 
 /** The state of multicast at this node, for the doctor. */
 export interface MulticastObservation {

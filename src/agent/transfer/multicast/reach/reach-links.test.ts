@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { RankEvidence } from '../../../base/network/interface-rank.ts'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { RankEvidence } from '../../../../system/network/interface-rank.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
 import { chooseLinks } from './reach-links.ts'
 
 function via(name: string, address: string, change: Partial<NetworkInterface> = {}): NetworkInterface {

@@ -6,7 +6,7 @@
  *
  * No failure here stops the node. A link that cannot be opened is retried. The doctor reports it, and the links beyond the limit.
  */
-import type { LogFunction } from '../../../base/coded-log.ts'
+import type { LogFunction } from '../../../monitoring/coded-log.ts'
 import type { Keyring } from '../../../../core/gossip/codec/keyring.ts'
 import { randomBytes } from 'node:crypto'
 import { Random } from '../../../../core/lib/random.ts'
@@ -25,12 +25,12 @@ import {
   type ReachOutput,
   type ReachPath,
 } from '../../../../core/multicast/reach/reach-types.ts'
-import { awakeClock } from '../../../base/time/clock.ts'
-import { MachineDriver } from '../../../base/time/machine-driver.ts'
-import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
-import { followInterfaces } from '../../../base/network/interface-watch.ts'
-import { listInterfaces, readDefaultInterface, type NetworkInterface } from '../../../base/network/interfaces.ts'
-import { pause } from '../../../base/waiting.ts'
+import { awakeClock } from '../../../../system/time/clock.ts'
+import { MachineDriver } from '../../../../system/time/machine-driver.ts'
+import { asPolycastError, type PolycastError } from '../../../../system/errors.ts'
+import { followInterfaces } from '../../../../system/network/interface-watch.ts'
+import { listInterfaces, readDefaultInterface, type NetworkInterface } from '../../../../system/network/interfaces.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { maxReceiveBufferBytes } from '../sockets/udp-socket.ts'
 import { beaconCipher } from './beacon-cipher.ts'
 import type { MulticastObservation } from './multicast-observation.ts'

@@ -1,5 +1,5 @@
 /** The surroundings that the driver of one session is given. */
-import { fail, type PolycastError } from '../../../base/errors.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
 import type { Pacer } from './session-pacer.ts'
 
 export interface DriverOwner<Event> {

@@ -1,5 +1,5 @@
 /** Checks a group that another node names for a session. Only groups that `pickGroup` of core/multicast can choose are accepted. */
-import { ipBytes } from '../../../base/ip-bytes.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
 
 /** Whether a group is source-specific, of the range for sessions, and not one that switches always flood. */
 export function isSessionGroup(group: string): boolean {

@@ -9,10 +9,10 @@
  */
 import type { MulticastReceiver } from '../../../../core/multicast/receiver/multicast-receiver.ts'
 import type { ReceiverOutput } from '../../../../core/multicast/packets/session-machine-types.ts'
-import { DeadlineTimer } from '../../../base/time/deadline-timer.ts'
-import { fail } from '../../../base/errors.ts'
+import { DeadlineTimer } from '../../../../system/time/deadline-timer.ts'
+import { fail } from '../../../../system/errors.ts'
 import { openGroupSocket, type GroupSocket } from '../sockets/group-socket.ts'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
 import { openLinkSocket, type LinkSocket } from '../sockets/link-socket.ts'
 import type { DriverOwner } from './driver-owner.ts'
 import type { Paced, Pacer } from './session-pacer.ts'

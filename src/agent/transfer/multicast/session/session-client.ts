@@ -5,11 +5,11 @@
  * that `needsThread` names, run in a thread for sessions. It starts with the first of them, and ends after a rest.
  */
 import { Worker } from 'node:worker_threads'
-import { asPolycastError, type PolycastError } from '../../../base/errors.ts'
-import { OnDemandThread } from '../../../base/threads/on-demand-thread.ts'
-import { handOver } from '../../../base/threads/thread-port.ts'
+import { asPolycastError, type PolycastError } from '../../../../system/errors.ts'
+import { OnDemandThread } from '../../../../system/threads/on-demand-thread.ts'
+import { handOver } from '../../../../system/threads/thread-port.ts'
 import type { ReceivedContent, ReceiverEvent, ReceiverSettings, SenderEvent, SenderSettings } from './session-protocol.ts'
-import { systemCalls } from '../sockets/system-calls.ts'
+import { systemCalls } from '../../../../system/sockets/system-calls.ts'
 import { maxReceiveBufferBytes } from '../sockets/udp-socket.ts'
 import type { SessionHost } from './session-host.ts'
 import { Pacer } from './session-pacer.ts'

@@ -4,8 +4,8 @@
  */
 import { MulticastSender } from '../../../../core/multicast/sender/multicast-sender.ts'
 import type { SessionRate } from '../../../../core/multicast/rate/rate-control.ts'
-import { handOver } from '../../../base/threads/thread-port.ts'
-import { listInterfaces } from '../../../base/network/interfaces.ts'
+import { handOver } from '../../../../system/threads/thread-port.ts'
+import { listInterfaces } from '../../../../system/network/interfaces.ts'
 import { interfaceGone, runDriver, type DriverOwner } from './driver-owner.ts'
 import { cipherOf, LAZY_CODE, sessionKernel } from './session-kernel.ts'
 import { Pacer } from './session-pacer.ts'

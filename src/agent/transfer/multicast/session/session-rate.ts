@@ -1,6 +1,6 @@
 /** Creates a session's rate control from the options and the interface's speed. */
 import { SessionRate } from '../../../../core/multicast/rate/rate-control.ts'
-import { linkAttribute } from '../../../base/network/interfaces.ts'
+import { linkAttribute } from '../../../../system/network/interfaces.ts'
 import type { SenderSettings } from './session-protocol.ts'
 
 /** The default rate of mode `fixed`, bytes per second. */

@@ -19,7 +19,7 @@ import {
   type MessageArea,
   type SocketHandle,
   type SystemCalls,
-} from './system-calls.ts'
+} from '../../../../system/sockets/system-calls.ts'
 
 /** Limit for the messages of one call. */
 const MESSAGES = 64

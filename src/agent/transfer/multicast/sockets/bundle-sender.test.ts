@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { constants } from 'node:os'
 import { test } from 'node:test'
 import { BundleSender } from './bundle-sender.ts'
-import { MESSAGE, type NativeMemory, type SystemCalls, VECTOR_BYTES } from './system-calls.ts'
+import { MESSAGE, type NativeMemory, type SystemCalls, VECTOR_BYTES } from '../../../../system/sockets/system-calls.ts'
 
 const SIZE = 100
 /** The fake address of the memory. Like real ones, it needs more than 32 bits. */

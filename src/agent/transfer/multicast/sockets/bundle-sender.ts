@@ -15,7 +15,7 @@ import {
   type MessageArea,
   type SocketHandle,
   type SystemCalls,
-} from './system-calls.ts'
+} from '../../../../system/sockets/system-calls.ts'
 
 /** Limit for the datagrams of one call. */
 const SLOTS = 64

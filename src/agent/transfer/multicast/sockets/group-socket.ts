@@ -8,8 +8,8 @@
  * IPv6 groups (ff02::) are the exception. A caller that cares can filter by the sender with `isFromHere`.
  */
 import type { Socket } from 'node:dgram'
-import type { PolycastError } from '../../../base/errors.ts'
-import { interfaceArgument, isInSubnet, listAddresses, zoned, type NetworkInterface } from '../../../base/network/interfaces.ts'
+import type { PolycastError } from '../../../../system/errors.ts'
+import { interfaceArgument, isInSubnet, listAddresses, zoned, type NetworkInterface } from '../../../../system/network/interfaces.ts'
 import { UdpSocket, type BulkOptions, type PacketListener } from './udp-socket.ts'
 import type { Impairment } from './impairment.ts'
 

@@ -4,7 +4,7 @@
  */
 import { ImpairmentModel, parseImpairment, type ImpairmentOptions } from '../../../../core/multicast/impairment-model.ts'
 import { Random } from '../../../../core/lib/random.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 
 /** The environment variable that turns it on. */
 export const IMPAIRMENT_VARIABLE = 'POLYCAST_UDP_IMPAIRMENT'

@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs'
 import { endianness } from 'node:os'
-import { ipBytes } from '../../../base/ip-bytes.ts'
-import type { NetworkInterface } from '../../../base/network/interfaces.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
+import type { NetworkInterface } from '../../../../system/network/interfaces.ts'
 
 /** Whether Linux lists groups of the interface, and this one is not among them. */
 export function hasLostGroup({ index, family }: NetworkInterface, group: string): boolean {

@@ -5,7 +5,7 @@
  * Broadcasts go to the subnet's own address (10.0.0.255). 255.255.255.255 would leave by the default route, or not at all without one.
  */
 import { isLinkScoped, ownAddress, prepareSending } from './group-socket.ts'
-import { zoned, type NetworkInterface } from '../../../base/network/interfaces.ts'
+import { zoned, type NetworkInterface } from '../../../../system/network/interfaces.ts'
 import { UdpSocket, type PacketListener } from './udp-socket.ts'
 
 /** The broadcast address that reaches all hosts of a network, regardless of subnet. */

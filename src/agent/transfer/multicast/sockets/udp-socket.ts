@@ -5,14 +5,14 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
-import { formatAddress } from '../../../base/addresses.ts'
-import { ipBytes } from '../../../base/ip-bytes.ts'
-import { type PolycastError } from '../../../base/errors.ts'
-import { fromErrno } from '../../../base/errno.ts'
+import { formatAddress } from '../../../../system/network/addresses.ts'
+import { ipBytes } from '../../../../system/network/ip-bytes.ts'
+import { type PolycastError } from '../../../../system/errors.ts'
+import { fromErrno } from '../../../../system/errno.ts'
 import { BundleReader, type DatagramListener } from './bundle-reader.ts'
 import { BundleSender } from './bundle-sender.ts'
 import { ImpairedPath, impairmentFrom, type Impairment } from './impairment.ts'
-import { handleOf, systemCalls } from './system-calls.ts'
+import { handleOf, systemCalls } from '../../../../system/sockets/system-calls.ts'
 
 /** Receives one datagram and its sender. The listener owns `bytes`. */
 export type PacketListener = (bytes: Buffer, from: { readonly address: string; readonly port: number }) => void

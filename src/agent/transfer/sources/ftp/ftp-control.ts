@@ -5,8 +5,8 @@
  */
 import type { Socket } from 'node:net'
 import { FTPContext, FTPError, type FTPResponse } from 'basic-ftp'
-import { errnoOf } from '../../../base/errno.ts'
-import { explainFailure } from '../../../base/network/connection-failure.ts'
+import { errnoOf } from '../../../../system/errno.ts'
+import { explainFailure } from '../../../../system/network/connection-failure.ts'
 import { TransientError } from '../network-failure.ts'
 
 /** The connection is silent during a transfer. TCP probes it after this time, so that no firewall or NAT forgets it, ms. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { parseFtpLocation, type FtpLocation } from './ftp-location.ts'
 
 const parse = (url: string, headers: Record<string, string> = {}): FtpLocation => parseFtpLocation(new URL(url), headers)

@@ -6,7 +6,7 @@
  *
  * Names, user and password have one character for each byte. So they reach the server as they were encoded, in UTF-8 or not.
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { decodePercent, safeName, showUrl } from '../location.ts'
 
 export interface FtpLocation {

@@ -1,6 +1,6 @@
 /** Turns a negative reply of an FTP server into an error. Servers use a few codes for many causes, so the text counts too. */
 import type { FTPResponse } from 'basic-ftp'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { portOf } from '../location.ts'
 import { TransientError } from '../network-failure.ts'
 import type { FtpLocation } from './ftp-location.ts'

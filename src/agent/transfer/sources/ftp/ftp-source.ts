@@ -11,10 +11,10 @@
  *   has stayed the same for a second. Unlike a comparison with the time of day, that holds whatever the server's clock says.
  */
 import { parseJson } from '../../../../core/lib/unknown-values.ts'
-import { Blake3Hasher } from '../../../base/blake-hash.ts'
-import { fail, type PolycastError } from '../../../base/errors.ts'
-import { awakeClock, type Clock } from '../../../base/time/clock.ts'
-import { pause } from '../../../base/waiting.ts'
+import { Blake3Hasher } from '../../../../system/native/blake-hash.ts'
+import { fail, type PolycastError } from '../../../../system/errors.ts'
+import { awakeClock, type Clock } from '../../../../system/time/clock.ts'
+import { pause } from '../../../../system/waiting.ts'
 import { throwIfCancelled } from '../cancel.ts'
 import { isFixedDate } from '../fixed-dates.ts'
 import { withDefaults, type HttpSourceOptions } from '../http-source.ts'

@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { z } from 'zod'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { follow, get, getOnce, redirected, type HttpAnswer, type HttpClient } from '../http-request.ts'
 import { clientFor, withDefaults, type HttpSourceOptions } from '../http-source.ts'
 import { isPassing, TransientError } from '../network-failure.ts'

@@ -2,7 +2,7 @@
  * Reads the files of a hub. The caller checks their digests, because the CDN has ETags of its own. Each request begins at the hub, so a
  * retry gets a new link to the CDN.
  */
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { createHttpSource, type HttpSourceOptions } from '../http-source.ts'
 import type { OpenObjects } from '../kinds/listed-source.ts'
 import { encodePath } from '../s3/signature.ts'

@@ -5,7 +5,7 @@
  * repository are a family, whose files are read from the hub only once.
  */
 import { createHash } from 'node:crypto'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { FAMILY_DIGITS, type Lister, type ListerHost } from '../kinds/listed-source.ts'
 import { markOf } from '../s3/prefix-tree.ts'
 import { HubApi } from './hub-api.ts'

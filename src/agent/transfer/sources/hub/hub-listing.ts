@@ -5,8 +5,8 @@
  * Git cannot hold a path that leads out of its directory. So a listing with such a path is refused whole, unlike a listing from S3.
  */
 import { sortTree, tryEncodeTree, type TreeEntry } from '../../../../core/content/tree.ts'
-import { fail } from '../../../base/errors.ts'
-import { MAX_RULES_CHARACTERS } from '../../../base/source-choice.ts'
+import { fail } from '../../../../system/errors.ts'
+import { MAX_RULES_CHARACTERS } from '../../../../outputs/source-choice.ts'
 import { ruleFor } from '../s3/archived.ts'
 import type { ListedObject } from '../s3/bucket-listing.ts'
 import { DIRECTORY_MODE, FILE_MODE, MAX_KEYS_BYTES, MAX_PREFIX_ENTRIES, parentOf, problemOf, type PrefixTree } from '../s3/prefix-tree.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Random } from '../../../../core/lib/random.ts'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { formatHubUrl, hubNameOf, parseHubLocation, parseHubUrl, showHubLocation } from './hub-url.ts'
 
 const MODEL = parseHubLocation('hf://o/n')

@@ -5,7 +5,7 @@
  *   user:  hf://[models/|datasets/|spaces/]OWNER/NAME[@REVISION][/PATH]
  *   nodes: hf://KIND/OWNER/NAME@REVISION/[PATH]?at=ENDPOINT {&include=PATTERN} {&exclude=PATTERN} [&empty=1]
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { decodePercent } from '../location.ts'
 import type { HubAccess } from './hub-access.ts'
 

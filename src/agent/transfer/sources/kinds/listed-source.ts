@@ -2,7 +2,7 @@
  * The contract of a source that has many objects, such as a prefix of S3 or a commit of a hub. The node that was asked names the source to
  * its owner. The owner lists it, and its data plane reads the objects as one directory.
  */
-import type { SourceChoice } from '../../../base/source-choice.ts'
+import type { SourceChoice } from '../../../../outputs/source-choice.ts'
 import type { HttpSourceOptions } from '../http-source.ts'
 import type { RemoteObject } from '../ranges/download-plan.ts'
 import type { PrefixTree } from '../s3/prefix-tree.ts'

@@ -2,7 +2,7 @@
  * Parses the URL of an order. Its credentials (`https://user:password@host/`) become a header at once. The URL is logged, recorded and sent
  * to other nodes, so it must never hold them.
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { HubAccess } from '../hub/hub-access.ts'
 import type { S3Access } from '../s3/access.ts'
 

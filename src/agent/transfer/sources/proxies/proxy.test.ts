@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { parseProxy, proxyFor, proxySettings, type ProxyOptions } from './proxy.ts'
 
 const NOTHING: ProxyOptions = { httpProxy: '', httpsProxy: '', noProxy: '' }

@@ -9,7 +9,7 @@
  *   `<-loopback>`, as in Chromium. Other addresses of 127.0.0.0/8 were set up on purpose and follow the normal rules.
  * - `no_proxy` takes ports (`host:8443`), and blanks as well as commas between its entries.
  */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { ofProxy } from '../network-failure.ts'
 import { bareHost, decodePercent, portOf } from '../location.ts'
 import { isListed } from './host-matching.ts'

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { SocksClient } from 'socks'
-import { unlessAborted } from '../../../base/waiting.ts'
+import { unlessAborted } from '../../../../system/waiting.ts'
 
 /** The address that the proxy is to connect to, and the credentials for the proxy. */
 export interface SocksTarget {

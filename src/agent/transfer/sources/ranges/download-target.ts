@@ -1,5 +1,5 @@
 /** The contract between a source that is read in ranges and the ingest, which follows the file that the ranges are written to. */
-import type { Remote } from '../../../base/threads/thread-port.ts'
+import type { Remote } from '../../../../system/threads/thread-port.ts'
 import type { RangeReader } from './range-reader.ts'
 
 export interface DownloadTarget {

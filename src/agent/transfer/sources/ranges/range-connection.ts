@@ -1,9 +1,9 @@
 /** One keep-alive connection to a source. It reads into one buffer for its whole life, and hands bodies on in large pieces. */
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
-import { readInto } from '../../../base/files/read-into.ts'
-import { affordable } from '../../../base/process-limits.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { readInto } from '../../../../system/files/read-into.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { Connections, MAX_HEAD_BYTES, requestHead, type ConnectionOptions } from '../connections.ts'
 import { toldFailure, TransientError } from '../network-failure.ts'
 import type { Proxy } from '../proxies/proxy.ts'

@@ -6,8 +6,8 @@
  * download. An object whose ranges stop working is finished by one stream, which also explains the errors that are final.
  */
 import { setMaxListeners } from 'node:events'
-import { fail } from '../../../base/errors.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { fail } from '../../../../system/errors.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { cancelledBy } from '../cancel.ts'
 import { TransientError } from '../network-failure.ts'
 import { Retries, type RetrySettings } from '../retry-pause.ts'

@@ -3,8 +3,8 @@
  * range-download.ts decides what follows. Connections, redirects and credentials follow the same rules as for a whole source.
  */
 import { setMaxListeners } from 'node:events'
-import { asPolycastError } from '../../../base/errors.ts'
-import { onAbort } from '../../../base/waiting.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
+import { onAbort } from '../../../../system/waiting.ts'
 import { allowAllButMetadata } from '../address-filter.ts'
 import { trustedAuthorities } from '../authorities.ts'
 import { wayThrough, type ConnectionOptions } from '../connections.ts'

@@ -6,9 +6,9 @@
  * are read by the first request.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { awakeClock } from '../../../base/time/clock.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import { within } from '../../../base/waiting.ts'
+import { awakeClock } from '../../../../system/time/clock.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import { within } from '../../../../system/waiting.ts'
 import { hasStrongEtag, hasStrongValidator, parseValidator, whatLengthChanged } from '../http-identity.ts'
 import { get } from '../http-request.ts'
 import { clientFor, type HttpSourceOptions } from '../http-source.ts'

@@ -1,8 +1,8 @@
 /** The file of a download, for the bytes that do not pass through a lane. Its calls do not block, because this thread serves others too. */
 import { read, write } from 'node:fs'
 import { promisify } from 'node:util'
-import { withoutZeros } from '../../../../outputs/disk/holes.ts'
-import { rethrow } from '../../../base/errno.ts'
+import { withoutZeros } from '../../../../system/files/holes.ts'
+import { rethrow } from '../../../../system/errno.ts'
 import type { DownloadTarget } from './download-target.ts'
 
 type TargetFile = Pick<DownloadTarget, 'fd' | 'path'>

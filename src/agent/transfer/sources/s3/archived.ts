@@ -4,8 +4,8 @@
  */
 import { buffer } from 'node:stream/consumers'
 import { Selection } from '../../../../outputs/selection.ts'
-import { fail, isPolycastError } from '../../../base/errors.ts'
-import { IGNORE_FILE, MAX_RULES_CHARACTERS } from '../../../base/source-choice.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
+import { IGNORE_FILE, MAX_RULES_CHARACTERS } from '../../../../outputs/source-choice.ts'
 import { createHttpSource, openConnections, type HttpSourceOptions } from '../http-source.ts'
 import type { ListedObject } from './bucket-listing.ts'
 import type { PrefixTreeOptions } from './prefix-tree.ts'

@@ -1,8 +1,8 @@
 /** The files `~/.aws/config` and `~/.aws/credentials`: sections with settings, as AWS's command line reads them. */
 import { readFile } from 'node:fs/promises'
-import { fail } from '../../../base/errors.ts'
-import { errnoOf, explainError } from '../../../base/errno.ts'
-import { textOf } from '../../../base/files/text-file.ts'
+import { fail } from '../../../../system/errors.ts'
+import { errnoOf, explainError } from '../../../../system/errno.ts'
+import { textOf } from '../../../../system/files/text-file.ts'
 
 /** Settings by their names in lower case. An indented one below `s3 =` is called `s3.NAME`. */
 export type Section = ReadonlyMap<string, string>

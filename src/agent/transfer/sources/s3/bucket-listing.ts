@@ -1,5 +1,5 @@
 /** The objects below a prefix, page by page (ListObjectsV2, Amazon S3 API Reference). */
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { createHttpSource, openConnections, type HttpSourceOptions } from '../http-source.ts'
 import { decodePercent } from '../location.ts'
 import { readUpTo } from '../read-up-to.ts'

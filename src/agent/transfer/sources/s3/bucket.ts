@@ -1,6 +1,6 @@
 /** Locates a bucket: parses `s3://` URLs, and makes the http(s) URLs of a bucket's objects and listings. */
 import { isIP } from 'node:net'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { safeName } from '../location.ts'
 import type { S3Access } from './access.ts'
 import { encodePath, queryText, type Query, type Signer } from './signature.ts'

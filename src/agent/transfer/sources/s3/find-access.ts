@@ -7,7 +7,7 @@
  */
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { proxySettings } from '../proxies/proxy.ts'
 import type { S3Access, S3Choices, S3Credentials } from './access.ts'
 import { formatAwsFile, plainName, readAwsFile, type Section } from './aws-file.ts'

@@ -7,7 +7,7 @@
 import https from 'node:https'
 import { fromHttp, fromIni, fromInstanceMetadata, fromProcess, fromTokenFile } from '@aws-sdk/credential-providers'
 import { externalDataInterceptor } from '@smithy/core/config'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { openConnections, type HttpSourceOptions } from '../http-source.ts'
 import type { S3Credentials } from './access.ts'
 

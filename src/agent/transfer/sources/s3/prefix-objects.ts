@@ -5,7 +5,7 @@
  * All URLs were signed before the first byte. A store may refuse them later, because the keys have expired or a policy limits
  * `s3:signatureAge`. The node that has the keys then signs the refused object again, and those after it.
  */
-import { fail, isPolycastError } from '../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { parseValidator } from '../http-identity.ts'
 import { createHttpSource, type HttpSourceOptions } from '../http-source.ts'
 import type { Listing, OpenObjects, SignObjects } from '../kinds/listed-source.ts'

@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { formatDuration } from '../../../../core/lib/quantities.ts'
-import { isPolycastError, type PolycastError } from '../../../base/errors.ts'
+import { isPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import type { HttpAnswer } from '../http-request.ts'
 import { TransientError } from '../network-failure.ts'
 import { readUpTo } from '../read-up-to.ts'

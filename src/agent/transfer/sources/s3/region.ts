@@ -1,5 +1,5 @@
 /** Finds the region of a bucket after its store has refused a request for another one, as botocore's `S3RegionRedirectorv2` does. */
-import { asPolycastError } from '../../../base/errors.ts'
+import { asPolycastError } from '../../../../system/errors.ts'
 import { get } from '../http-request.ts'
 import { clientFor, type HttpSourceOptions } from '../http-source.ts'
 import { isRegion } from './bucket.ts'

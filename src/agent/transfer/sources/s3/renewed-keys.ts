@@ -1,10 +1,10 @@
 /** Keys that come from a service or a program. They are kept for half of their life, and then asked for again (key-service.ts). */
 import { Worker } from 'node:worker_threads'
 import { formatDuration } from '../../../../core/lib/quantities.ts'
-import { systemClock } from '../../../base/time/clock.ts'
-import { fail } from '../../../base/errors.ts'
-import { within } from '../../../base/waiting.ts'
-import { WorkerThread } from '../../../base/threads/worker-thread.ts'
+import { systemClock } from '../../../../system/time/clock.ts'
+import { fail } from '../../../../system/errors.ts'
+import { within } from '../../../../system/waiting.ts'
+import { WorkerThread } from '../../../../system/threads/worker-thread.ts'
 import type { S3Credentials } from './access.ts'
 import type { KeyService, KeyRequest } from './key-service.ts'
 

@@ -4,7 +4,7 @@
  * Every request to a store is signed this way, never by headers. Such a URL expires, and another node can use it without the secret key.
  */
 import { createHash, createHmac } from 'node:crypto'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { DayKey, S3Credentials } from './access.ts'
 
 export type Query = Readonly<Record<string, string>>

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { describe, test } from 'node:test'
-import { isPolycastError } from '../../../base/errors.ts'
-import { type ErrorCode } from '../../../base/error-table.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
+import { type ErrorCode } from '../../../../system/error-table.ts'
 import type { OpenOptions, SourceStream, VersionedSource } from '../source.ts'
 
 /** A content at a source of the kind under test, with ways to change it. */

@@ -9,13 +9,13 @@ import * as fs from 'node:fs'
 import { dirname } from 'node:path'
 import { randomBytes } from 'node:crypto'
 import { promisify } from 'node:util'
-import { nativePath } from '../../../../outputs/native-path.ts'
-import { syncDirectory } from '../../../../outputs/disk/directory.ts'
-import { writeAside } from '../../../../outputs/disk/write-aside.ts'
+import { nativePath } from '../../../../system/files/native-path.ts'
+import { syncDirectory } from '../../../../system/files/directory.ts'
+import { writeAside } from '../../../../system/files/write-aside.ts'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import type { ReadableFile } from '../../sources/steady-file.ts'
 import { Pace } from './disk-pace.ts'
-import { inPool } from '../../../../outputs/mounts/pool-calls.ts'
+import { inPool } from '../../../../system/mounts/pool-calls.ts'
 
 const pace = new Pace()
 const [read, writev, fstat] = [promisify(fs.read), promisify(fs.writev), promisify(fs.fstat)]

@@ -7,9 +7,9 @@
  * record, and overwrites the remains of an interrupted or failed one.
  */
 import * as fs from 'node:fs'
-import { rethrow } from '../../../base/errno.ts'
+import { rethrow } from '../../../../system/errno.ts'
 import { readIfThere, replaceFile, syncFile, withFile, writeFully } from './files.ts'
-import { decodeRecords, encodeRecord } from '../../../base/files/file-framing.ts'
+import { decodeRecords, encodeRecord } from '../../../../system/files/file-framing.ts'
 
 const READ_WRITE_CREATE = fs.constants.O_RDWR | fs.constants.O_CREAT
 

@@ -1,7 +1,7 @@
 /** A content as the source of an early stage (src/outputs/early-stage.ts). It leaves the order of the chunks to the swarm. */
 import type { Tree } from '../../../../core/content/tree.ts'
 import type { ArrivingSource } from '../../../../outputs/early-stage.ts'
-import { fail } from '../../../base/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import type { ContentState } from '../content-state.ts'
 import type { StoredContent } from '../contract.ts'
 import { freeBytes } from '../space/free-space.ts'

@@ -4,8 +4,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import { test, type TestContext } from 'node:test'
-import { isPolycastError } from '../../../base/errors.ts'
-import { until } from '../../../base/testing/test-time.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
+import { until } from '../../../../system/testing/test-time.ts'
 import { Handover } from './handover.ts'
 import {
   copyDataDirectory,

@@ -2,7 +2,7 @@
  * Files that are being sent are held open, so that they may be replaced or deleted meanwhile. All sources together may use a share of the
  * process's limit on open files. A source that exceeds it is copied into the store first.
  */
-import { openFilesLimit } from '../../../base/process-limits.ts'
+import { openFilesLimit } from '../../../../system/memory/process-limits.ts'
 import { closeFile } from '../disk/files.ts'
 
 const MIN_FILES = 256

@@ -2,9 +2,9 @@
 import type { Manifest } from '../../../../core/content/manifest.ts'
 import type { RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
-import type { Stamp } from '../../../../outputs/disk/look.ts'
+import type { Stamp } from '../../../../system/files/look.ts'
 import { closeFile } from '../disk/files.ts'
-import { inPool } from '../../../../outputs/mounts/pool-calls.ts'
+import { inPool } from '../../../../system/mounts/pool-calls.ts'
 import { findChanged, lookAtFile, openPlaced, type Placement } from './placement.ts'
 
 /** Consecutive files of a placement, and the bad chunks that lie in just these. */

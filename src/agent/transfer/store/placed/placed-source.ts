@@ -2,7 +2,7 @@
 import * as fs from 'node:fs'
 import { join, resolve } from 'node:path'
 import type { FileList } from '../../../../outputs/disk/file-list.ts'
-import { realPath } from '../../../../outputs/native-path.ts'
+import { realPath } from '../../../../system/files/native-path.ts'
 import { heldFiles } from './held-files.ts'
 import { openPlaced, Placement, realPathIn } from './placement.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The side file with a content's placements.
  *
- *   places   record*     (base/file-framing.ts)
+ *   places   record*     (system/files/file-framing.ts)
  *   record   JSON {"at": number of the placement, "files": [[offset, bytes, path, size, inode, mtimeNs], …]}
  *            or JSON {"at", "files": [], "count": files of the whole placement, "columns": some of them, as `Encoded`}
  *
@@ -11,7 +11,7 @@
 import * as fs from 'node:fs'
 import { FileList, type FileColumns } from '../../../../outputs/disk/file-list.ts'
 import { fileStampOf } from '../../../../outputs/disk/looks.ts'
-import { encodeRecord } from '../../../base/files/file-framing.ts'
+import { encodeRecord } from '../../../../system/files/file-framing.ts'
 import { replaceFile } from '../disk/files.ts'
 import { isWhole, Placement } from './placement.ts'
 import { readSideFile } from '../disk/side-file.ts'

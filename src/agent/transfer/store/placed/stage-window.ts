@@ -6,8 +6,8 @@
  * (loans.ts). If the stage ends without an output, they are copied into the data file.
  */
 import type { Manifest } from '../../../../core/content/manifest.ts'
-import { affordable } from '../../../base/process-limits.ts'
-import { BusyInterval } from '../../../base/time/busy-interval.ts'
+import { affordable } from '../../../../system/memory/process-limits.ts'
+import { BusyInterval } from '../../../../system/time/busy-interval.ts'
 import type { ContentState } from '../content-state.ts'
 import type { ByteSource } from '../verification.ts'
 import type { Lender } from './loans.ts'

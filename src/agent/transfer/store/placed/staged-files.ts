@@ -2,7 +2,7 @@
  * Reads a directory's content from the files of its early stage, and copies chunks from there into the data file. While a stage has chunks
  * that the data file lacks, a side file says where it is. So the start after a crash finds them.
  *
- *   stage   one record (base/files/file-framing.ts): JSON [the staged directory, the destination]
+ *   stage   one record (system/files/file-framing.ts): JSON [the staged directory, the destination]
  */
 import * as fs from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { firstAfter } from '../../../../core/lib/bisect.ts'
 import { isWireError } from '../../../../core/wire/wire-error.ts'
 import type { ReadRange, RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import { partPath } from '../../../../outputs/stage-name.ts'
-import { encodeRecord } from '../../../base/files/file-framing.ts'
+import { encodeRecord } from '../../../../system/files/file-framing.ts'
 import type { ContentState } from '../content-state.ts'
 import { replaceFile } from '../disk/files.ts'
 import { readSideFile } from '../disk/side-file.ts'

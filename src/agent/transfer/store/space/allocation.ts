@@ -6,7 +6,7 @@
  * Zeros are not written, so their blocks are freed again at the end, and become the holes that they would have been.
  */
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
-import { fileCalls, fileSystemOf, type FileCalls } from '../../../base/files/file-calls.ts'
+import { fileCalls, fileSystemOf, type FileCalls } from '../../../../system/files/file-calls.ts'
 import type { ContentState } from '../content-state.ts'
 import { freeBytes } from './free-space.ts'
 

@@ -6,7 +6,7 @@
  * agent knows which contents its orders need.
  */
 import { addTo, removeFrom } from '../../../../core/lib/multimaps.ts'
-import { spareMemoryBytes } from '../../../base/process-limits.ts'
+import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
 import type { ContentRecord } from '../journal.ts'
 import type { LastVersions } from './last-versions.ts'
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { freeBytes, requireRoom } from './free-space.ts'
 import { makeSample, mountDisk, openSample, put, randomBytes, temporaryDirectory } from '../testing/store-fixture.ts'
 

@@ -4,12 +4,12 @@ import { dirname, join } from 'node:path'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import { pathFromBytes } from '../../../../core/lib/path-bytes.ts'
 import type { Manifest } from '../../../../core/content/manifest.ts'
-import { noRoom } from '../../../base/errors.ts'
-import { fromErrno } from '../../../base/errno.ts'
-import { nativePath, type NativePath } from '../../../../outputs/native-path.ts'
+import { noRoom } from '../../../../system/errors.ts'
+import { fromErrno } from '../../../../system/errno.ts'
+import { nativePath, type NativePath } from '../../../../system/files/native-path.ts'
 import { closeFile } from '../disk/files.ts'
 import { lookAtFile, openPlaced } from '../placed/placement.ts'
-import { pooled } from '../../../../outputs/mounts/pool-calls.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
 
 /** The space that this user may write to on a disk. Infinity on a file system that does not report it. */
 export interface DiskSpace {

@@ -5,7 +5,7 @@
  * kubelet looks at the whole disk, regardless of who fills it. At 85 % it removes the images of its node, and soon after that it evicts
  * pods. So contents of images are evicted before the disk is 80 % full. eviction-order.ts decides which ones.
  */
-import { BusyInterval } from '../../../base/time/busy-interval.ts'
+import { BusyInterval } from '../../../../system/time/busy-interval.ts'
 import type { Evictable, EvictionOrder } from './eviction-order.ts'
 import type { DiskSpace } from './free-space.ts'
 

@@ -5,8 +5,8 @@
  * A quota in bytes is strict: a content that does not fit is refused. A quota as a share of the disk, and the space to keep free, only
  * limit older contents. These are evicted when a new one comes, and the new one is refused only if the disk cannot hold it.
  */
-import { fail, noRoom } from '../../../base/errors.ts'
-import { rethrow } from '../../../base/errno.ts'
+import { fail, noRoom } from '../../../../system/errors.ts'
+import { rethrow } from '../../../../system/errno.ts'
 import type { StoreLimits } from '../contract.ts'
 import type { EvictionOrder } from './eviction-order.ts'
 import { diskSpace, writableBytes, type DiskSpace } from './free-space.ts'

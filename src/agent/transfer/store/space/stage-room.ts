@@ -5,9 +5,9 @@
  * All of those count against each stage's disk, because subvolumes and datasets share their room without showing it.
  */
 import type { EarlyStage, RoomForStages } from '../../../../outputs/early-stage.ts'
-import { BusyInterval } from '../../../base/time/busy-interval.ts'
+import { BusyInterval } from '../../../../system/time/busy-interval.ts'
 import { freeBytes } from './free-space.ts'
-import { findHung } from '../../../../outputs/mounts/hung-disks.ts'
+import { findHung } from '../../../../system/mounts/hung-disks.ts'
 
 /** Other programs fill the disk too, so it is checked this often while there are stages. */
 const LOOK_MS = 1000

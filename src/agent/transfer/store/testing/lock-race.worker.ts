@@ -1,6 +1,6 @@
 /** One of several processes that try to lock a directory at the same moment (lock.slow.test.ts). Ends with its input. */
 import { createInterface } from 'node:readline'
-import { isPolycastError } from '../../../base/errors.ts'
+import { isPolycastError } from '../../../../system/errors.ts'
 import { lockDirectory, type DirectoryLock } from '../lock.ts'
 
 const directory = process.argv[2] ?? ''

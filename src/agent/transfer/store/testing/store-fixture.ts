@@ -12,7 +12,7 @@ import { buildSealed, ManifestAuthor } from '../../../../core/content/manifest-a
 import type { Signer } from '../../../../core/content/primitives.ts'
 import { encodeTree, sortTree, treeFileBytes, type TreeEntry } from '../../../../core/content/tree.ts'
 import { concatBytes } from '../../../../core/lib/bytes.ts'
-import { Directory } from '../../../../outputs/disk/directory.ts'
+import { Directory } from '../../../../system/files/directory.ts'
 import { removeTree } from '../../../../outputs/removal.ts'
 import { openStore, type Store, type StoredContent, type StoreEvent, type StoreOptions } from '../store.ts'
 

@@ -6,7 +6,7 @@
  * grows too long ends early, and the next question about the blob gets another older build or none.
  */
 import type { PublishedContent, Ticket } from '../../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, isPolycastError } from '../../../../base/errors.ts'
+import { asPolycastError, isPolycastError } from '../../../../../system/errors.ts'
 import { canAffordDifferences, type DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
 import { BlobLikeness } from './blob-likeness.ts'
 import { MAX_OLDER, type DifferenceParams, type DifferenceResult } from '../blob-messages.ts'

@@ -2,10 +2,10 @@
  * Rebuilds a blob on this node from an older build and a difference, while the blob's transfer runs. Each rebuilt chunk is verified like a
  * chunk from a peer. Chunks that are missing or wrong come from the peers.
  */
-import { pause } from '../../../../base/waiting.ts'
+import { pause } from '../../../../../system/waiting.ts'
 import type { Ticket } from '../../../../transfer/data-plane/data-plane.ts'
-import { asPolycastError, fail } from '../../../../base/errors.ts'
-import { type ErrorCode } from '../../../../base/error-table.ts'
+import { asPolycastError, fail } from '../../../../../system/errors.ts'
+import { type ErrorCode } from '../../../../../system/error-table.ts'
 import { canAffordDifferences, type DifferenceThreads } from '../../../../transfer/differences/difference-threads.ts'
 import type { Node } from '../../../../cluster/node/node.ts'
 import { orCancelled } from '../../content-fetcher.ts'

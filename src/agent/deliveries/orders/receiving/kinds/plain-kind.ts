@@ -1,5 +1,5 @@
 /** A plain delivery: it writes the content to its destination, and then runs its hook if it has one. */
-import { serialiseError } from '../../../../base/errors.ts'
+import { serialiseError } from '../../../../../system/errors.ts'
 import { failureOfPlain } from '../../../releases/hooks.ts'
 import type { ReleasePlace } from '../../../releases/releases.ts'
 import { checkFile } from '../file-check.ts'

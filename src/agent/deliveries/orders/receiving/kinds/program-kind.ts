@@ -4,7 +4,7 @@
  * start over if the trial has proved nothing.
  */
 import { existsSync } from 'node:fs'
-import { fail } from '../../../../base/errors.ts'
+import { fail } from '../../../../../system/errors.ts'
 import { orCancelled } from '../../../contents/content-fetcher.ts'
 import { reachesCluster } from '../../../upgrades/program-trial.ts'
 import type { ProgramStep } from '../../rolling/steps.ts'

@@ -6,7 +6,7 @@ import { sourceMode, umaskFor } from '../../../../../outputs/phases/planned-entr
 import type { PlacedFiles } from '../../../../../outputs/placing.ts'
 import { RELEASES } from '../../../../../outputs/release-links.ts'
 import { findTreeBytes } from '../../../../../outputs/tree-bytes.ts'
-import { fail, serialiseError } from '../../../../base/errors.ts'
+import { fail, serialiseError } from '../../../../../system/errors.ts'
 import type { ReleaseContent, ReleaseOrder, ReleasePlace, Switched } from '../../../releases/releases.ts'
 import type { ReadSamples } from '../../../releases/shared-paths.ts'
 import { resolveWithin } from '../destination.ts'

@@ -2,7 +2,7 @@
  * An undo: a release of an earlier content, which is fetched only by members that lack its folder or files in it.
  * docs/specs/18-releases.md §4.
  */
-import { fail, isPolycastError } from '../../../../base/errors.ts'
+import { fail, isPolycastError } from '../../../../../system/errors.ts'
 import { NO_TICKET } from '../../delivery-messages.ts'
 import type { OrderContent } from '../order-content.ts'
 import type { Fetched, OrderKind, Outcome } from '../order-kind.ts'

@@ -1,5 +1,5 @@
 /** One content as a lane knows it: its entries, and the runs that have just passed through this lane and may be sent on. */
-import { affordable } from '../../../../base/process-limits.ts'
+import { affordable } from '../../../../../system/memory/process-limits.ts'
 import type { ByteLocation } from '../../../store/disk/file-ranges.ts'
 import { RelayCache } from '../../buffers/relay-cache.ts'
 import type { Payload } from '../../buffers/slabs.ts'

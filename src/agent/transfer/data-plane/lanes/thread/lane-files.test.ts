@@ -3,7 +3,7 @@ import { closeSync, ftruncateSync, openSync, readFileSync, statSync, writeFileSy
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { fastDirectory, randomBytes } from '../../../store/testing/store-fixture.ts'
-import { LifeSigns } from '../../../../base/threads/life-signs.ts'
+import { LifeSigns } from '../../../../../system/threads/life-signs.ts'
 import { LaneFiles } from './lane-files.ts'
 import { WriteTurns, writeTurnsFor } from './write-turns.ts'
 

@@ -1,11 +1,11 @@
 /** A lane's reads and writes. They are synchronous, so the bytes are still in the processor's cache for the next step. */
 import * as fs from 'node:fs'
-import { withoutZeros } from '../../../../../outputs/disk/holes.ts'
-import { nativePath } from '../../../../../outputs/native-path.ts'
-import { fromErrno } from '../../../../base/errno.ts'
-import { fail } from '../../../../base/errors.ts'
+import { withoutZeros } from '../../../../../system/files/holes.ts'
+import { nativePath } from '../../../../../system/files/native-path.ts'
+import { fromErrno } from '../../../../../system/errno.ts'
+import { fail } from '../../../../../system/errors.ts'
 import { READ_FLAGS, type FileRange, type WritableFile } from '../../../store/disk/file-ranges.ts'
-import type { LifeSigns } from '../../../../base/threads/life-signs.ts'
+import type { LifeSigns } from '../../../../../system/threads/life-signs.ts'
 import { rangesWithin } from '../cut-plan.ts'
 import type { WriteTurns } from './write-turns.ts'
 

@@ -1,7 +1,7 @@
 /** A lane's part in handing a content out: it reads one piece, and verifies it. */
 import { firstWrongOf } from '../../../../../core/content/entry-table.ts'
 import type { FileRange } from '../../../store/disk/file-ranges.ts'
-import { handOver } from '../../../../base/threads/thread-port.ts'
+import { handOver } from '../../../../../system/threads/thread-port.ts'
 import { blake3 } from '../../blake3.ts'
 import type { LaneFiles } from './lane-files.ts'
 

@@ -1,10 +1,10 @@
 /** A connection that the data plane's thread has made and handed to this lane. That thread keeps its own descriptor open meanwhile. */
 import { Socket } from 'node:net'
-import { onAbort } from '../../../../base/waiting.ts'
-import { fail } from '../../../../base/errors.ts'
+import { onAbort } from '../../../../../system/waiting.ts'
+import { fail } from '../../../../../system/errors.ts'
 import type { DetachedConnection } from '../../links/link.ts'
-import { descriptors } from '../descriptors.ts'
-import { RecordCipher } from '../record-cipher.ts'
+import { descriptors } from '../../../../../system/sockets/descriptors.ts'
+import { RecordCipher } from '../../../../../system/native/record-cipher.ts'
 
 /** Node's option `onread`. A callback that returns false pauses the socket. */
 export interface OnRead {

@@ -2,7 +2,7 @@
  * The buffers of a lane. Runs are between some KiB and 16 MiB long, so a buffer is chosen by best fit, and the pool's limit counts the
  * buffers in use too. A buffer beyond the limit is freed as soon as its run is done.
  */
-import { affordable } from '../../../../base/process-limits.ts'
+import { affordable } from '../../../../../system/memory/process-limits.ts'
 import { discard } from '../../buffers/discard.ts'
 import { Payload, Slab } from '../../buffers/slabs.ts'
 

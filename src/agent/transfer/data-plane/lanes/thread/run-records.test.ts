@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import { isWireError } from '../../../../../core/wire/wire-error.ts'
 import { randomBytes } from '../../../store/testing/store-fixture.ts'
 import { Payload } from '../../buffers/slabs.ts'
-import { canEncryptRecords, KEY_BYTES, RecordCipher } from '../record-cipher.ts'
+import { canEncryptRecords, KEY_BYTES, RecordCipher } from '../../../../../system/native/record-cipher.ts'
 import { RunBuffers } from './run-buffers.ts'
 import { encodeRun, RunDecoder, type Run } from './run-records.ts'
 

@@ -11,7 +11,7 @@
 import { MAX_DATA_BODY_BYTES } from '../../../../../core/swarm/frames.ts'
 import { wireError, type WireError } from '../../../../../core/wire/wire-error.ts'
 import { Payload } from '../../buffers/slabs.ts'
-import { TAG_BYTES, type RecordCipher } from '../record-cipher.ts'
+import { TAG_BYTES, type RecordCipher } from '../../../../../system/native/record-cipher.ts'
 import type { SharedEntries } from '../shared-entries.ts'
 import type { RunBuffers } from './run-buffers.ts'
 

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import type { ByteLocation } from '../../../store/disk/file-ranges.ts'
 import type { Payload } from '../../buffers/slabs.ts'
-import type { RecordCipher } from '../record-cipher.ts'
+import type { RecordCipher } from '../../../../../system/native/record-cipher.ts'
 import type { DetachedConnection } from '../../links/link.ts'
 import type { LaneContent } from './lane-content.ts'
 import { LaneSocket } from './lane-socket.ts'
