@@ -27,6 +27,7 @@ function openSession(t: TestContext, stored: StoredContent, canReuse: boolean, m
     uploadLimitOf: () => ({ bytesPerSec: Infinity }),
     pump: { sentBytes: 0 },
     lanes: {},
+    isUncompressed: () => false,
     prioritiesOf: () => [],
     linkChanged: () => undefined,
     sessionEnded: () => undefined,
