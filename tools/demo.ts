@@ -148,8 +148,9 @@ class Demo {
 
   async #startAgents(folder: string): Promise<{ seed: Agent; nodes: Agent[] }> {
     const { lan, senderBytesPerSec } = this.#links
-    // The private LAN has no way out. Each agent has a namespace there, so the kernel cannot tell it the user of the others.
-    const flags = ['--upload-rate', String(senderBytesPerSec), ...(lan === undefined ? [] : ['--insecure'])]
+    // Only Linux tells an agent the user of the others, and not across the namespaces of the private LAN. No other machine reaches them.
+    const knowsUsers = lan === undefined && process.platform === 'linux'
+    const flags = ['--upload-rate', String(senderBytesPerSec), ...(knowsUsers ? [] : ['--insecure'])]
     this.#agents = new Agents({ folder, flags, onDeath: (error) => this.interrupt(error) })
     const seed = await this.#agents.start('seed', addressOf(0), ['--seed'])
     const starting = Array.from({ length: AGENTS }, (_, index) =>
