@@ -188,6 +188,7 @@ async function startHttpCache(
     viaSeeds: config.cacheViaSeeds,
     credentialsTo: config.cacheCredentials,
     isOwnUser: isOwnRequest,
+    isSecured: node.isSecured,
     provesDigests: !node.isSecured && !config.isInsecure,
     source: sourceSettings(config),
     supply: contents.blobs,

@@ -29,6 +29,8 @@ const FEATURES = {
   'packet-tags': 9,
   /** In a secured cluster it signs its topics and streams, checks those of others, and keeps the proofs of its copies. */
   'signed-chains': 9,
+  /** In a secured cluster it takes a file without a digest only from a seed, and as a seed it reads such a file for any member. */
+  'files-of-seeds': 9,
 } as const
 
 /** An ability that older agents lack. */

@@ -78,14 +78,14 @@ export class Cache {
   readonly #closings = new WeakMap<Socket, AbortSignal>()
 
   constructor(options: CacheOptions) {
-    const { calls, replicas, staleMs, clock, log } = options
+    const { replicas, staleMs, clock, log } = options
     const source = { ...options.source, headTimeoutMs: registryHeadTimeoutMs(options.source) }
     this.#options = options
     this.#client = new UpstreamClient(source, clock)
-    this.#seeds = new SeedClient(calls)
+    this.#seeds = new SeedClient(options)
     this.#indexes = new Indexes({ ask: (...asked) => this.#ask(...asked) })
     this.#files = new LargeFiles({ ...options, source, seeds: this.#seeds })
-    this.#service = new SeedService({ ...options, client: this.#client, indexes: this.#indexes, files: this.#files })
+    this.#service = new SeedService({ ...options, client: this.#client, indexes: this.#indexes, files: this.#files, naming: this.#naming })
     this.#standIns = new StandIns(replicas, this.#naming, staleMs)
     this.#staleAnswers = new FailureLog(clock, (upstream, fields) =>
       log.warn({ logCode: 'cache-stale', upstream, ...fields }, 'an upstream does not answer: its last answer is given'),

@@ -4,7 +4,9 @@
  * cluster would make the download worse: if the disk has no room for two copies, and for a range that has not arrived.
  *
  * A client may get bytes before their digest is verified, and the hub's client checks only the length. So the digest of such a body is
- * checked here too, before its last piece goes out.
+ * checked here too, before its last piece goes out. In a secured cluster it always is, because a member may have called any bytes verified.
+ *
+ * Nothing verifies a file without a digest. In a secured cluster its reader is therefore a seed, or else each node itself (blob-calls.ts).
  */
 import { hash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
@@ -37,7 +39,7 @@ import type { SeedClient } from './seeds/seed-client.ts'
 import { headersAt } from './upstream-client.ts'
 import { hasToken } from './upstream.ts'
 
-export interface LargeFilesParts extends Pick<Node, 'clock' | 'log'> {
+export interface LargeFilesParts extends Pick<Node, 'clock' | 'log' | 'isSecured'> {
   readonly supply: BlobSupply
   readonly dataPlane: Pick<DataPlane, 'contents' | 'read'>
   /** The settings for reading upstreams. */
@@ -128,10 +130,10 @@ export class LargeFiles {
       gave(isPassing === true ? 'passed' : from === 'registry' ? 'upstream' : from === 'disk' ? 'disk' : 'peers', bytes)
     }
     try {
-      const { clock, log } = this.#parts
+      const { clock, log, isSecured } = this.#parts
       const opened = delivered === undefined && mayStore ? await open() : undefined
       const first = delivered ?? (opened && (await this.#ifGranted(exchange, file, opened, isHeld))) ?? direct
-      const isToCheck = file.version === undefined && first.isVerified !== true
+      const isToCheck = file.version === undefined && (first.isVerified !== true || (isSecured && first !== delivered))
       const answer = { name, bypass, onBytes, clock, log, plan, headers: headersOf(file), digest: isToCheck ? digest : undefined }
       await serveBlob(response, first, answer, left)
     } catch (error) {
@@ -142,9 +144,17 @@ export class LargeFiles {
     }
   }
 
-  /** Reads a file for the cluster, and resolves once other members can get it. Errors: source-…, digest-mismatch, cancelled. */
+  /** At a seed: reads a file for the cluster, and resolves once members can get it. Errors: source-…, digest-mismatch, cancelled. */
   async fetch(asking: Asking, file: NamedFile): Promise<void> {
-    releaseWhenWhole(await this.#bring(asking, file), asking.left)
+    if (file.isRecent === true) await pause(this.#parts.clock, SETTLE_MS, asking.left)
+    releaseWhenWhole(await this.#open(asking, file, blobSourceOf(asking), asking.left), asking.left)
+  }
+
+  /** Whether a seed of a secured cluster has a file without a digest, or reads it. Errors: source-…, cancelled. */
+  async isAtSeeds(asking: Asking, file: NamedFile): Promise<boolean> {
+    const blob = await this.#openIfFound(asking, file)
+    blob?.release()
+    return blob !== undefined
   }
 
   /** Opens the file for reading from the upstream, bypassing the cluster. */
@@ -202,14 +212,25 @@ export class LargeFiles {
   }
 
   async #bring(asking: Asking, file: WantedFile): Promise<ArrivingBlob> {
-    const { seeds } = this.#parts
+    const { seeds, isSecured } = this.#parts
     const { target, left } = asking
     if (file.stale !== undefined) return this.#open(asking, file, undefined, left)
-    if (!seeds.isNeeded(target)) return this.#open(asking, file, { url: target.url.href, headers: sourceHeaders(asking) }, left)
-    return this.#open(asking, file, undefined, left).catch(async (error: unknown) => {
-      if (!isPolycastError(error, 'content-not-found')) throw error
+    if (seeds.isNeeded(target)) {
+      const found = await this.#openIfFound(asking, file)
+      if (found !== undefined) return found
       await seeds.fetch(asking, file, left)
       return this.#open(asking, file, undefined, left)
+    }
+    if (isSecured && file.version !== undefined && isPublic(asking) && (await this.#parts.supply.held(file.digest)) === undefined)
+      await seeds.tryFetch(asking, file)
+    return this.#open(asking, file, blobSourceOf(asking), left)
+  }
+
+  /** Undefined if the cluster neither has the file nor reads it. */
+  #openIfFound(asking: Asking, file: WantedFile): Promise<ArrivingBlob | undefined> {
+    return this.#open(asking, file, undefined, asking.left).catch((error: unknown) => {
+      if (!isPolycastError(error, 'content-not-found')) throw error
+      return undefined
     })
   }
 
@@ -235,7 +256,7 @@ export class LargeFiles {
       isForCache: true,
       size: totalBytes,
       ...(source && { source }),
-      isPublic: credentialsOf(sourceHeaders(exchange)) === '' && !mayHaveSecret(url) && !hasToken(exchange.target.upstream),
+      isPublic: isPublic(exchange),
       key: (reading) => this.#keyOf(exchange, file, reading),
     }
     const blob = await this.#parts.supply.open(order, signal)
@@ -268,6 +289,16 @@ function headersOf({ headers }: LargeFile): AnswerHeaders {
 /** The client's headers for reading the whole file. */
 export function sourceHeaders({ target, headers }: Asking): Readonly<Record<string, string>> {
   return forWholeFile(headersAt(target.url, target, headers))
+}
+
+function blobSourceOf(asking: Asking): BlobSource {
+  return { url: asking.target.url.href, headers: sourceHeaders(asking) }
+}
+
+/** Whether a request has no secret, in its headers or in its URL. */
+function isPublic(asking: Asking): boolean {
+  const { url, upstream } = asking.target
+  return credentialsOf(sourceHeaders(asking)) === '' && !mayHaveSecret(url) && !hasToken(upstream)
 }
 
 function releaseWhenWhole(blob: ArrivingBlob, left: AbortSignal): void {

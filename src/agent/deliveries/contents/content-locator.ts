@@ -93,7 +93,7 @@ export interface MemberReads {
 /** Signs the request for a URL with the token of an order. */
 export type SignUrl = (url: string) => object
 
-interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'isSecured' | 'closing'> {
   readonly publisher: ContentPublisher
   readonly listings: Listings
   readonly urlResolver: UrlResolver
@@ -140,7 +140,7 @@ export class ContentLocator {
     const ownerKey = kind?.ownerKeyOf?.(source.url) ?? keyOf(source)
     try {
       const opened = await this.#owners.ask(ownerKey, ask, ({ name }, error) => {
-        if (!isNodeFault(error)) throw error
+        if (!isNodeFault(error) && !isPolycastError(error, 'not-a-seed')) throw error
         avoid.add(name)
         log.warn(
           { logCode: 'source-owner-silent', member: name, source: loggable(source.url), reason: asPolycastError(error).message },
@@ -170,7 +170,9 @@ export class ContentLocator {
     const found = await firstAnswer(members, options.signal, async (member, signal) => {
       try {
         const answer = await calls.call(member, CONTENT_OPEN, asked, { timeoutMs: OPEN_ID_TIMEOUT_MS, signal })
-        if (answer === null || !(answer.ticket.swarmId.startsWith(id) || answer.contentId?.startsWith(id) === true)) return undefined
+        if (answer === null || !answer.ticket.swarmId.startsWith(id)) return undefined
+        // Only the ticket's id verifies the bytes. A content id beside it is the member's claim.
+        if ((answer.contentId ?? answer.ticket.swarmId) !== answer.ticket.swarmId) return undefined
         if (options.isWhole === true && answer.contentId === undefined) return undefined
         // Receivers verify a content by its ticket alone, so a ticket that is handed on must name exactly the requested content.
         return options.isForSource === true && answer.ticket.swarmId !== id ? undefined : openedAt(member, answer)
@@ -288,7 +290,9 @@ export class ContentLocator {
       ...(kindOf(url).lister !== undefined ? { takesRules: true } : {}),
       ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
     }
-    return this.#parts.calls.call(owner, CONTENT_OPEN, params, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal })
+    // The owner chooses the bytes, and a member can call itself a seed in gossip. So its certificate is checked.
+    const { calls, isSecured: needsSeedRole } = this.#parts
+    return calls.call(owner, CONTENT_OPEN, params, { timeoutMs: OPEN_URL_TIMEOUT_MS, signal: options.signal, needsSeedRole })
   }
 
   /** The last known content of a source that the owner cannot reach, if the order accepts it and some node still has it. */

@@ -58,3 +58,8 @@ export function versionName(facts: readonly unknown[]): string {
     .update(JSON.stringify(['polycast version 1', ...facts]))
     .digest('hex')}`
 }
+
+/** Whether a blob is named by `versionName`, so that its name cannot verify its bytes. Registries and the hub use only SHA-2. */
+export function isVersionName(digest: string): boolean {
+  return digest.startsWith('blake3:')
+}

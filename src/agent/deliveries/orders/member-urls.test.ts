@@ -7,6 +7,7 @@ import type { Member } from '../../cluster/membership/member.ts'
 import { readAccessToken } from '../../security/access/access-token.ts'
 import { OrderGuard } from '../../security/access/order-guard.ts'
 import { TrustFixture } from '../../security/access/testing/trust-fixture.ts'
+import { idOf } from '../contents/testing/fake-content.ts'
 import { Bed } from './testing/test-bed.ts'
 
 const URL_A = 'http://intranet.test/page'
@@ -51,4 +52,33 @@ test('a member reads a URL itself if it leads to an internal address at the seed
 test('a token that may deliver lets the seed read any host, and another token does not', async (t) => {
   assert.deepEqual(await readings(t, URL_A, undefined, 'deliver'), ['seed with the list "*"'])
   assert.deepEqual(await readings(t, URL_A, undefined, 'read'), ['seed with the list ""'])
+})
+
+/** A member, and one that only gossip calls a seed. */
+async function withFalseSeed(t: TestContext): Promise<Bed> {
+  const bed = await Bed.open(t, [])
+  const trust = new TrustFixture(bed.clock.now())
+  for (const [name, role] of Object.entries({ liar: 'seed', node: 'node' })) {
+    bed.guards.set(name, new OrderGuard(trust.material(name, 'node'), { now: () => bed.clock.now(), takesFromMembers: () => true }))
+    await bed.start(name, { role })
+  }
+  return bed
+}
+
+test('a member that calls itself a seed reads no URL for others', async (t) => {
+  const bed = await withFalseSeed(t)
+  bed.cluster.source(URL_A, Buffer.from('page'))
+  await bed.of('node').get({ source: URL_A }, 0, false).done
+  assert.deepEqual([bed.node('liar').publishes, bed.node('node').publishes], [0, 1])
+})
+
+test("a member cannot pass its own bytes off as a URL's last content", async (t) => {
+  const bed = await withFalseSeed(t)
+  const source = bed.cluster.source(URL_A, Buffer.from('page'))
+  await bed.of('node').get({ source: URL_A }, 0, false).done
+  bed.node('node').disk.contents.clear()
+  source.failure = fail('source-failed', { url: URL_A, reason: 'it is down' })
+  const { ticket } = await bed.node('liar').publishMade(ReadableStream.from([Buffer.from('planted')]), {})
+  bed.node('liar').handlers.set('content.open', async () => ({ ticket, contentId: idOf(source.bytes) }))
+  await assert.rejects(bed.of('node').get({ source: URL_A, staleIfError: true }, 0, false).done, { code: 'source-failed' })
 })

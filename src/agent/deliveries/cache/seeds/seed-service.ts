@@ -1,17 +1,24 @@
 /**
  * A seed's side of `cache-via-seeds`. It asks only upstreams that its own options reserve for seeds, and only for what its own cache would
  * serve. So a member cannot use it as a way to anywhere else.
+ *
+ * In a secured cluster it also reads the files without a digest of its other upstreams, because all members believe its copy. So it names
+ * such a file itself, and reads it only if that name is the member's. The name also proves that the member got the file's first bytes.
  */
 import { fail, isPolycastError } from '../../../../system/errors.ts'
 import type { Budget } from '../../../../system/memory/memory-budget.ts'
+import { Queues } from '../../../../system/queues.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { locationOf } from '../../../transfer/sources/http-request.ts'
 import { isTlsOrProxyFault } from '../../../transfer/sources/network-failure.ts'
+import { isVersionName } from '../../contents/digest.ts'
+import { showUrl } from '../../../transfer/sources/location.ts'
 import { writeHead } from '../written-head.ts'
-import { forSeeds } from '../cache-headers.ts'
+import { forFirstBytes, forSeeds, forWholeAnswer } from '../cache-headers.ts'
 import { withMemory, type Asking } from '../exchange.ts'
+import { MAX_SMALL_BYTES, type FileNaming, type NamedFile } from '../file-naming.ts'
 import type { Indexes } from '../indexes.ts'
-import type { LargeFiles } from '../large-files.ts'
+import { sourceHeaders, type LargeFiles } from '../large-files.ts'
 import { bodyOf, type UpstreamClient } from '../upstream-client.ts'
 import type { Upstream } from '../upstream.ts'
 import { OpenBodies } from './open-bodies.ts'
@@ -26,17 +33,19 @@ import {
   type RelayedRequest,
 } from './via-seeds-calls.ts'
 
-interface Parts extends Pick<Node, 'calls' | 'clock'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'isSecured'> {
   readonly upstreams: readonly Upstream[]
   readonly budget: Budget
   readonly client: UpstreamClient
   readonly indexes: Indexes
   readonly files: LargeFiles
+  readonly naming: FileNaming
 }
 
 export class SeedService {
   readonly #parts: Parts
   readonly #bodies: OpenBodies
+  readonly #fetches = new Queues()
   readonly #closed = new AbortController()
 
   /** Registers the handlers of the calls. */
@@ -46,7 +55,7 @@ export class SeedService {
     this.#bodies = new OpenBodies(clock)
     calls.handle(CACHE_ASK, (params, { name }) => this.#serve(() => this.#ask(params, name)))
     calls.handle(CACHE_MORE, ({ rest, isWanted }, { name }) => this.#serve(() => this.#bodies.more(name, rest, isWanted)))
-    calls.handle(CACHE_FETCH, (params) => this.#serve(async () => (await files.fetch(await this.#admit(params), params.file)) ?? null))
+    calls.handle(CACHE_FETCH, ({ file, ...request }) => this.#serve(async () => (await this.#fetch(request, file)) ?? null))
     calls.handle(CACHE_READ, (params, { name }) =>
       this.#serve(async () => {
         const ended = new AbortController()
@@ -102,10 +111,34 @@ export class SeedService {
     }
   }
 
+  async #fetch(request: RelayedRequest, file: NamedFile): Promise<void> {
+    const { files, isSecured } = this.#parts
+    const { digest, totalBytes } = file
+    if (!isSecured) return files.fetch(await this.#admit(request), file)
+    // With the member's `version` the digest would go unchecked.
+    if (!isVersionName(digest)) return files.fetch(await this.#admit(request), { digest, totalBytes })
+    const asking = await this.#admit(request, 'GET', undefined, true)
+    // Members that come together wait for the first, so that the upstream is asked only once.
+    await this.#fetches.run(`${digest} ${request.url}`, async () => {
+      if (!(await files.isAtSeeds(asking, file))) await files.fetch(asking, await this.#nameAgain(asking, digest))
+    })
+  }
+
+  /** Names a file by this seed's own request. Errors: source-changed unless it has the expected name, source-…, cancelled. */
+  async #nameAgain(asking: Asking, expected: string): Promise<NamedFile> {
+    const { client, naming } = this.#parts
+    const { target, left } = asking
+    const headers = forFirstBytes(forWholeAnswer(asking.headers), MAX_SMALL_BYTES)
+    const { answer } = await client.ask(target, { method: 'GET', headers, mayGiveUp: () => Promise.resolve(false) }, left)
+    const file = await naming.name(target.url, sourceHeaders(asking), answer).finally(() => answer.discard())
+    if (file?.digest === expected) return file
+    throw fail('source-changed', { url: showUrl(target.url), reason: 'the seed gets another answer than the member' })
+  }
+
   /** Errors: bad-request, cache-refused, and those of `Indexes.requireLink`. */
-  async #admit(request: RelayedRequest, method = 'GET', mayGiveUp = () => Promise.resolve(false)): Promise<Asking> {
+  async #admit(request: RelayedRequest, method = 'GET', mayGiveUp = () => Promise.resolve(false), takesAny = false): Promise<Asking> {
     const { calls, upstreams, budget, indexes } = this.#parts
-    const upstream = upstreams.find(({ url, isViaSeeds }) => isViaSeeds === true && url.href === request.upstream)
+    const upstream = upstreams.find(({ url, isViaSeeds }) => (takesAny || isViaSeeds === true) && url.href === request.upstream)
     if (upstream === undefined || !calls.self.isSeed)
       throw fail('bad-request', { reason: 'this node is not a seed with the same URL in its options cache and cache-via-seeds' })
     const target = targetOf(request, upstream, method)

@@ -139,6 +139,7 @@ export async function cacheFor(
     viaSeeds,
     credentialsTo,
     isOwnUser: async () => !isOfOtherUser,
+    isSecured,
     provesDigests: true,
     address: '127.0.0.1:0',
     upstreams: Object.entries(upstreams).map(([name, url]) => `${name}=${String(url)}`),

@@ -1,13 +1,16 @@
 /**
  * Calls about a blob, to its read coordinators and to the nodes that read it.
  *
- * Every agent can coordinate blobs, unless it is outbound.
+ * Every agent can coordinate blobs, unless it is outbound. In a secured cluster no coordinator is believed about a blob without a digest,
+ * because nothing could verify the bytes that it leads to. A node takes such a blob by a seed's own ticket, or reads it itself.
  */
-import { asPolycastError } from '../../../../system/errors.ts'
+import { asPolycastError, fail } from '../../../../system/errors.ts'
 import type { Member } from '../../../cluster/membership/membership.ts'
 import type { Node } from '../../../cluster/node/node.ts'
+import { isVersionName } from '../digest.ts'
 import type { Provider } from '../provider-follower.ts'
 import { Coordinators } from '../read-once/coordinators.ts'
+import { firstAnswer } from '../read-once/member-search.ts'
 import { callReader } from '../read-once/reader-watch.ts'
 import type { BlobLocks } from './blob-locks.ts'
 import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, BLOB_DIFFERENCE, BLOB_STANDING, splitOlder, STATUS_WAIT_MS } from './blob-messages.ts'
@@ -37,7 +40,7 @@ const DIFFERENCE_MS = 60_000
 /** After this time without progress, a provider is asked whether it still gives the blob, ms. */
 const STILL_MS = 1_000
 
-interface Parts extends Pick<Node, 'calls' | 'clock' | 'log'> {
+interface Parts extends Pick<Node, 'calls' | 'clock' | 'log' | 'isSecured'> {
   readonly locks: BlobLocks | undefined
 }
 
@@ -57,6 +60,7 @@ export class BlobCalls {
    */
   async ask(params: AskParams, signal: AbortSignal): Promise<AskResult> {
     const { calls, log } = this.#parts
+    if (this.#needsSeed(params.digest)) return this.#askSeeds(params, signal)
     const answer = await this.coordinators.ask(
       params.digest,
       (coordinator) => calls.call(coordinator, BLOB_ASK, params, { timeoutMs: ASK_WAIT_MS + ANSWER_MS, signal }),
@@ -76,7 +80,13 @@ export class BlobCalls {
         ({ instead }) => instead,
         () => undefined, // At worst, the blob is read twice.
       )
-    const answers = await Promise.all(this.coordinators.of(params.digest).slice(0, TOLD_COORDINATORS).map(tell))
+    const told = this.coordinators.of(params.digest).slice(0, TOLD_COORDINATORS)
+    if (this.#needsSeed(params.digest)) {
+      // Members of 0.6.0 find a seed's reading through the coordinators.
+      if (this.#parts.calls.self.isSeed) await Promise.all(told.map(tell))
+      return undefined
+    }
+    const answers = await Promise.all(told.map(tell))
     // Prefer a node that has the whole blob to one that still reads it.
     return answers.find((instead) => instead?.at === 'whole') ?? answers.find((instead) => instead !== undefined)
   }
@@ -120,7 +130,28 @@ export class BlobCalls {
     return [calls.self, ...calls.live().filter(({ name }) => calls.isAgent(name))]
   }
 
-  #status(name: string, params: StatusParams, signal: AbortSignal, timeoutMs: number): Promise<BlobStatus> {
-    return this.#parts.calls.call({ name }, BLOB_STANDING, params, { timeoutMs, signal })
+  #needsSeed(digest: string): boolean {
+    return this.#parts.isSecured && isVersionName(digest)
+  }
+
+  /** Looks for a seed that has the blob or reads it. An older seed does not count, because it may have taken its copy from any member. */
+  async #askSeeds({ digest, mayRead }: AskParams, signal: AbortSignal): Promise<AskResult> {
+    const { calls } = this.#parts
+    const seeds = calls.live().filter(({ name, isSeed }) => isSeed && calls.supports(name, 'files-of-seeds'))
+    const offer = await firstAnswer(seeds, signal, async ({ name }, asking): Promise<BlobOffer | undefined> => {
+      // A member can call itself a seed in gossip, so the certificate is checked. A seed that fails counts as one without the blob.
+      const ask = (known: BlobStatus['state'], waitMs: number): Promise<BlobStatus | undefined> =>
+        this.#status(name, { digest, known, waitMs }, asking, waitMs + ANSWER_MS, true).catch(() => undefined)
+      let status = await ask('none', 0)
+      if (status?.state === 'chosen' || status?.state === 'opening') status = await ask(status.state, ASK_WAIT_MS)
+      if ((status?.state !== 'reading' && status?.state !== 'whole') || status.ticket === undefined) return undefined
+      return { ...status, state: 'come', ticket: status.ticket, giver: name }
+    })
+    if (signal.aborted) throw fail('cancelled', { reason: 'while the seeds were asked for a blob' })
+    return offer ?? { state: mayRead ? 'read' : 'none' }
+  }
+
+  #status(name: string, params: StatusParams, signal: AbortSignal, timeoutMs: number, needsSeedRole = false): Promise<BlobStatus> {
+    return this.#parts.calls.call({ name }, BLOB_STANDING, params, { timeoutMs, signal, needsSeedRole })
   }
 }

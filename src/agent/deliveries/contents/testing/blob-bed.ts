@@ -73,9 +73,11 @@ export class BlobBed {
     return bed
   }
 
-  /** Starts a node. One that crashed gets its old data back. */
+  /** Starts a node. One that crashed gets its old data back. A name that begins with "seed" makes a seed. */
   async start(name: string): Promise<void> {
-    const node = await this.cluster.start(name)
+    const isSeed = name.startsWith('seed')
+    const node = await this.cluster.start(name, isSeed ? { role: 'seed' } : {})
+    if (isSeed && this.#options.isSecured) this.cluster.seedRoles.add(name)
     const log = this.#logOf(name)
     const clock: Clock = {
       now: () => this.clock.now(),
@@ -107,6 +109,7 @@ export class BlobBed {
       transfers,
       closing: closing.signal,
       mayHave,
+      isSecured: this.#options.isSecured,
     })
     const register = await BlobRegister.open(join(node.disk.directory, 'blobs'), log)
     const joined = this.joined
