@@ -165,8 +165,9 @@ export class HeldCopies {
     try {
       await this.#reserve(offer)
       const hasChanged = state.upTo > values.upTo || state.generation !== values.generation
-      if (hasChanged || (proofs !== undefined && !isUnused(values) && !fitsSeal(values)))
-        values = (await pullValues(this.#host, from, offer, known?.values, true))?.table ?? values
+      // The publisher may have joined again with a new key. Readers would then refuse the earlier seal, although it fits the values.
+      const needsSeal = proofs !== undefined && !isUnused(values) && (from === publisher || !fitsSeal(values))
+      if (hasChanged || needsSeal) values = (await pullValues(this.#host, from, offer, known?.values, true))?.table ?? values
     } catch (error) {
       // When the quota refuses an offer, the earlier copy is dropped too, because it would hand out values that have been replaced or
       // cleared. The publisher turns to the next node.

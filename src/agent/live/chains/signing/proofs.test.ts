@@ -161,6 +161,17 @@ test('a holder passes its copy on with the proofs, and a new key of the name is 
   assert.deepEqual(await gotAt(c, own), ['real', ['real']])
 })
 
+test('when a publisher comes back with a new key and the same values, its holder gets a new seal', async (t) => {
+  const { bed, own } = await bedOf(t, ['h'])
+  await bed.stop('a')
+  const again = await (await bed.start('a')).own(TOPIC, 1e9)
+  assert.equal(again.head.epoch, own.head.epoch)
+  await again.values()
+  await again.audience.keep()
+  await bed.stop('a')
+  assert.deepEqual(await gotAt(await bed.start('b'), own), ['real', ['real']])
+})
+
 test('the copy of a publisher of 0.6.0 is delivered, also from the file that a holder of 0.6.0 has written', async (t) => {
   const { bed, own } = await bedOf(t, ['h'], ['a', 'h'])
   for (const name of ['a', 'h']) await bed.stop(name)

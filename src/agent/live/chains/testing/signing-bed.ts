@@ -33,6 +33,8 @@ export class SigningBed {
   readonly #authority = makeAuthority(Date.now())
   readonly #changes = new Listeners<{ name: string }>()
   readonly #running: Map<string, Chains> = new Map()
+  /** The chunks of all parts. They outlive a node's restart. */
+  readonly #parts: Map<string, Uint8Array[]> = new Map()
   readonly #directory: string
 
   constructor(t: TestContext) {
@@ -122,7 +124,7 @@ export class SigningBed {
   }
 
   #plane(): LivePlane {
-    const parts = new Map<string, Uint8Array[]>()
+    const parts = this.#parts
     const done = async (): Promise<void> => undefined
     return {
       ...{ sync: done, close: done, remove: done, keepOnly: done, countValues: done },
