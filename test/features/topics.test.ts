@@ -9,6 +9,7 @@ import { chainId } from '#src/agent/credentials/rights/member-limits.js'
 import { batchText } from '#src/agent/live/chains/chain-messages.js'
 import { connect } from '#src/cli/topics/index.js'
 import { tipAfter } from '#src/core/live/batch.js'
+import { sampleSound } from '#src/core/live/testing/sample-sound.js'
 import { Cluster, MIB, sampleBytes, until, type Agent } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 import { listening, outputOf, refusal, shell, startShell } from '../testing/shell.ts'
@@ -346,7 +347,7 @@ test('three agents and their topics', async (all) => {
   })
 })
 
-test('in a secured cluster topics need a token, go by swarms as long events do, and outlive their publisher with proofs', async (t) => {
+test('in a secured cluster topics need a token, go by swarms as streams and long events do, and outlive their publisher', async (t) => {
   const cluster = await Cluster.open(t)
   const secured = new SecuredCluster(cluster)
   const a = await cluster.start('a', { dataDirectory: await secured.directory('a', 'seed') })
@@ -361,6 +362,15 @@ test('in a secured cluster topics need a token, go by swarms as long events do, 
   await shell(t, b, 'seq 300000 | polycast pub T --lines')
   assert.equal(await outputOf(running), 'T b 300000 300000\n')
   await until('the swarm has brought some', async () => (await a.metric('polycast_live_swarm_bytes_total')) > 0)
+
+  const sound = await cluster.file('sound.ts', Buffer.from(sampleSound(0, 50)))
+  const source = startShell(t, b, `while :; do cat ${sound}; sleep 0.1; done | polycast stream send radio`)
+  const before = await a.metric('polycast_live_swarm_bytes_total')
+  await until('the stream is live', async () => (await shell(t, a, 'polycast stream ls')).includes('live'))
+  const viewer = startShell(t, a, 'polycast stream play radio -o -')
+  await until('its swarm has brought some', async () => (await a.metric('polycast_live_swarm_bytes_total')) > before)
+  await until('it plays', () => viewer.printed().length > 5000)
+  for (const one of [viewer, source]) one.kill('SIGKILL')
 
   // Of the last two batches, the first one has only its segment as a proof. The late member gets the key from the seed's records.
   await shell(t, b, 'polycast pub T x --report; polycast pub T y --report; polycast pub K real --key k --report')
