@@ -11,6 +11,7 @@ import { Cluster, KIB, sampleBytes, type Agent, type CliResult } from '../testin
 
 interface Bed {
   readonly cluster: Cluster
+  readonly sender: Agent
   readonly member: Agent
   /** Sends with flags; the member is called n1. */
   readonly send: (source: string, ...flags: string[]) => Promise<CliResult>
@@ -19,7 +20,12 @@ interface Bed {
 async function makeBed(t: TestContext): Promise<Bed> {
   const cluster = await Cluster.open(t)
   const [sender, member] = await cluster.startAll(['s', 'n1'])
-  return { cluster, member: member!, send: (source, ...flags) => sender!.cli('send', source, '--to', 'all', '--no-here', ...flags) }
+  return {
+    cluster,
+    sender: sender!,
+    member: member!,
+    send: (source, ...flags) => sender!.cli('send', source, '--to', 'all', '--no-here', ...flags),
+  }
 }
 
 const modeOf = async (file: string): Promise<number> => (await lstat(file)).mode & 0o7777
@@ -38,6 +44,7 @@ test('a sender and a member', async (t) => {
   await part('--mode, --owner, --group and --times say whose a file is, who may read it, and how old it is', setsRights)
   await part('the same flags hold for all that is in a directory', setsRightsInDirectory)
   await part('a URL with a token arrives private, and a sticky directory stays sticky', staysClosed)
+  await part('a content id or a name is as private as its source, at every node that has it', staysClosedById)
   await part('a directory keeps the files of the machine, --delete removes them, and --replace recreates it', keepsOrRemoves)
   await part('a used id is refused for another build of a directory or of an upload', refusesUsedId)
 })
@@ -98,6 +105,42 @@ async function setsRightsInDirectory({ cluster, member, send }: Bed): Promise<vo
   assert.equal(await modeOf(member.received('private')), 0o700, 'a private directory stays one')
   assert.equal((await send(path.join(cluster.directory, 'site'), '--dest', 'site')).code, 0)
   assert.equal(await modeOf(member.received('site')), 0o750, 'and one that others could enter does not close')
+}
+
+async function staysClosedById({ cluster, sender, member }: Bed, t: TestContext): Promise<void> {
+  const server = createServer(({ url }, response) => response.end(url)).listen(0, '127.0.0.1')
+  t.after(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const [key, page] = [await cluster.file('id/key', Buffer.from('id key')), await cluster.file('id/page', Buffer.from('id page'))]
+  await Promise.all([chmod(key, 0o640), chmod(page, 0o644), chmod(path.dirname(key), 0o700)])
+  let count = 0
+  const sendTo = async (from: Agent, to: Agent, source: string, placing = {}): Promise<[id: string, mode: number]> => {
+    const dest = `by-id-${count++}`
+    const { contentId } = await from.send(source, { selector: `name=${to.name}`, dest, placing })
+    return [contentId!, await modeOf(to.received(dest))]
+  }
+  const open = (await sendTo(sender, member, `${url}/open`))[1]
+  const sources = { [key]: 0o640, [page]: open, [path.dirname(key)]: 0o700, [`${url}/plain`]: open, [`${url}/key?token=example`]: 0o600 }
+  for (const [source, mode] of Object.entries(sources)) {
+    // Only the provider knows the source.
+    const [id] = await sendTo(sender, sender, source)
+    assert.equal((await sendTo(member, member, id))[1], mode, source)
+    const output = path.join(cluster.directory, `by-id-${count++}`)
+    await member.get(id, { output })
+    assert.equal((await modeOf(output)) & 0o077, mode & 0o077, source)
+  }
+
+  const [signed] = await sendTo(sender, member, `${url}/other?token=example`, { mode: '0644' })
+  assert.deepEqual(await sendTo(member, sender, signed), [signed, 0o600])
+  assert.deepEqual(await sendTo(member, sender, signed, { mode: '0644' }), [signed, 0o644])
+
+  const [id] = await sendTo(sender, sender, key)
+  assert.equal((await sender.cli('name', 'set', 'key', id)).code, 0)
+  assert.deepEqual(await sendTo(member, member, 'name:key'), [id, 0o640])
+  await chmod(key, 0o644)
+  await sendTo(sender, sender, key)
+  assert.deepEqual(await sendTo(sender, member, 'name:key'), [id, open])
 }
 
 async function staysClosed({ cluster, member, send }: Bed, t: TestContext): Promise<void> {

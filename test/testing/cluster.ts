@@ -251,7 +251,7 @@ export class Cluster {
   }
 }
 
-interface TestOrder extends Pick<SendOrder, 'selector' | 'dest' | 'id' | 'timeoutMs' | 'allow'> {
+interface TestOrder extends Pick<SendOrder, 'selector' | 'dest' | 'id' | 'timeoutMs' | 'allow' | 'placing'> {
   /** Undefined leaves the field out. */
   readonly here?: boolean | undefined
 }

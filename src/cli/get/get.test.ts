@@ -48,7 +48,9 @@ test('a file from a source with credentials is private, unless --mode says other
   }
   assert.deepEqual([await modeAfter(), await modeAfter('--mode', '0644'), await modeAfter()], [0o600, 0o644, 0o600])
   const kept = await run(api, 'get', URL_A, '--header', 'Authorization: Bearer example')
-  assert.match(kept.stdout, /write it to a file with the same command and -o FILE/)
+  const [, id] = /write it to a file with: polycast get (\w+) -o FILE/.exec(kept.stdout)!
+  assert.equal((await run(api, 'get', id!, '-o', `${output}.copy`)).code, 0)
+  assert.equal((await stat(`${output}.copy`)).mode & 0o777, 0o600)
 })
 
 test('--overwrite without an output is refused', async (t) => {

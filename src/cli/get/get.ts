@@ -10,7 +10,6 @@ import { bar, percent } from '../terminal/live-lines.ts'
 import { YieldingView } from '../terminal/yielding-view.ts'
 import { isHubSource, keepKeys, sourceFields } from '../arguments/source-flags.ts'
 import type { SourceFlags } from '../arguments/source-flags.ts'
-import { modesOfSource } from '../../outputs/private-source.ts'
 import type { FetchAgain } from './api-source.ts'
 import type { PathOutput } from './write-content.ts'
 
@@ -60,7 +59,7 @@ export async function get(context: Context, given: string, options: GetOptions):
   if (output === '-') return toStdout(context, order, signal)
   if (output === undefined || writing === undefined) {
     const end = await bring(context, order, signal, { show: (event) => event })
-    return end?.event === 'done' ? showResult(context, end, modesOfSource(order).isPrivate) : showFailure(context, end)
+    return end?.event === 'done' ? showResult(context, end) : showFailure(context, end)
   }
   const show = (event: GetEvent): GetEvent => (event.event === 'progress' ? event : { ...event, get: { ...event.get, output } })
   const absence = Absence.ofOrder(context, KEPT)
@@ -173,8 +172,8 @@ function showFailure(context: Context, end: GetEvent | undefined): number {
 
 type DoneEvent = Extract<GetEvent, { event: 'done' }>
 
-function showResult(context: Context, event: DoneEvent, isPrivate = false): number {
-  context.report(event, () => resultText(event.result, context.isVerbose, isPrivate))
+function showResult(context: Context, event: DoneEvent): number {
+  context.report(event, () => resultText(event.result, context.isVerbose))
   return 0
 }
 
@@ -235,14 +234,13 @@ const FROM: Readonly<Record<GetResult['from'], string>> = {
   cluster: 'from the cluster',
 }
 
-function resultText(result: GetResult, isVerbose: boolean, isPrivate: boolean): string {
+function resultText(result: GetResult, isVerbose: boolean): string {
   const { contentId, totalBytes, receivedBytes, reusedBytes, durationMs } = result
   const rate = receivedBytes > 0 ? `, ${formatRate(receivedBytes, durationMs)}` : ''
   const received = `${formatBytes(receivedBytes)} received${compressedText(receivedBytes, result.wireBytes)}`
   const moved = result.from === 'store' ? '' : ` (${received}, ${formatBytes(reusedBytes)} reused${rate})`
   const what = result.path ?? printable(result.name)
-  // A content id does not say that its source was private, so a get of that id would write files that all users can read.
-  const how = isPrivate ? ' the same command and' : `: polycast get ${contentId.slice(0, 16)}`
-  const hint = result.path === undefined ? `kept in the store; write it to a file with${how} -o FILE\n` : ''
+  const hint =
+    result.path === undefined ? `kept in the store; write it to a file with: polycast get ${contentId.slice(0, 16)} -o FILE\n` : ''
   return `${what}: ${formatBytes(totalBytes)} in ${formatDuration(durationMs)}, ${FROM[result.from]}${moved}\n${isVerbose ? `content ${contentId}\n` : ''}${hint}`
 }

@@ -106,10 +106,12 @@ export class PathOutput {
         await writeThrough(source.readRest(0, fetchAgain), path, found, signal)
         return 'copy'
       }
-      const attributes = { mode: source.treeBytes > 0 ? 0o777 : 0o666, modifiedAtMs: Date.now() }
+      const { mode = source.treeBytes > 0 ? 0o777 : 0o666, ...privacy } = content.rights ?? {}
+      const attributes = { mode, modifiedAtMs: Date.now() }
+      const placing = this.#placing.mode === undefined ? { ...this.#placing, ...privacy } : this.#placing
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
       const { followCopy } = await import('../../outputs/file-copy.ts')
-      const request = { overwrite, roots: ['/'], umask: ownUmask(), attributes, isGet: true, placing: this.#placing } as const
+      const request = { overwrite, roots: ['/'], umask: ownUmask(), attributes, isGet: true, placing } as const
       await writeOutput(source, path, request, { ...HOST, followCopy })
       // The bytes were copied from the agent, also those of a file that was written early.
       return 'copy'

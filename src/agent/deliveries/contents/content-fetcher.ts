@@ -18,6 +18,7 @@ import type { SourceName } from './source-name.ts'
 import { loggable } from './source-name.ts'
 import type { Transfers } from './transfers.ts'
 import type { UrlResolver } from './urls/url-resolver.ts'
+import { noteRights, type KnownRights } from './source-rights.ts'
 
 /** A content that is complete here now. */
 export interface Acquired {
@@ -59,6 +60,7 @@ const OWN_PROGRESS_MS = 250
 const FIRST_PROGRESS_MS = 25
 
 interface Parts extends ProviderParts, Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
+  readonly known: KnownRights
   readonly urlResolver: UrlResolver
   readonly transfers: Transfers
 }
@@ -150,6 +152,7 @@ export class ContentFetcher {
   async #fetch(follower: ProviderFollower, opened: Opened, options: AcquireOptions, isWatched: boolean): Promise<Acquired> {
     const { publisher, urlResolver, locator, transfers } = this.#parts
     const { ticket, known } = opened
+    noteRights(this.#parts.known, known?.contentId ?? ticket.swarmId, opened.rights)
     const here = known && (await publisher.complete(known.contentId))
     if (here !== undefined) return fromStore(here)
     if (opened.isPrivate === true) await urlResolver.keepPrivate(ticket.swarmId)
@@ -169,6 +172,7 @@ export class ContentFetcher {
       if (known !== undefined && result.contentId !== known.contentId)
         throw fail('content-damaged', { id: known.contentId, reason: `the member that has it gave ${result.contentId} instead` })
       if (opened.isPrivate === true) await urlResolver.keepPrivate(result.contentId)
+      noteRights(this.#parts.known, result.contentId, opened.rights)
       const info = await this.#mustHave(result.contentId)
       return { info, receivedBytes: result.receivedBytes, savedBytes: result.savedBytes, reusedBytes: result.reusedBytes, from: 'cluster' }
     } catch (error) {

@@ -33,6 +33,7 @@ import type { Transfers } from './transfers.ts'
 import { staleWarning, withLastContent } from './urls/url-resolver.ts'
 import type { FindHolder, Freshness, Holder, UrlContent, UrlResolver } from './urls/url-resolver.ts'
 import type { LeftOut } from './known-contents.ts'
+import type { KnownRights, SourceRights } from './source-rights.ts'
 
 /** A content that can be fetched, and the member that provides it. */
 export interface Opened extends LeftOut {
@@ -44,6 +45,8 @@ export interface Opened extends LeftOut {
   readonly publication: Publication | undefined
   /** The content is not for every member. */
   readonly isPrivate?: boolean
+  /** The rights at its source, if the content was found by its id and is not public. */
+  readonly rights?: SourceRights | undefined
 }
 
 interface IdOptions {
@@ -94,6 +97,7 @@ export interface MemberReads {
 export type SignUrl = (url: string) => object
 
 interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'isSecured' | 'closing'> {
+  readonly known: KnownRights
   readonly publisher: ContentPublisher
   readonly listings: Listings
   readonly urlResolver: UrlResolver
@@ -187,6 +191,12 @@ export class ContentLocator {
     if (options.signal.aborted) throw fail('cancelled', { reason: 'while the members were asked for it' })
     if (ambiguous !== undefined) throw ambiguous
     return undefined
+  }
+
+  /** Adds this node's own note of a content's rights, which outranks its provider's. */
+  withRights<T extends Opened>(opened: T): T {
+    const rights = this.#parts.known.rightsOf(opened.known?.contentId ?? opened.ticket.swarmId)
+    return rights === undefined ? opened : { ...opened, rights }
   }
 
   /** Whether this node gives one of its contents to an order that has only the rights of `member`. */
@@ -324,7 +334,8 @@ export class ContentLocator {
     if (found === null || access === 'no') return null
     if (access === 'open' && limits !== undefined) return null
     if (access === 'open' && (await this.#isForImages(found.ticket.swarmId))) return null
-    return access === 'private' ? { ...found, isPrivate: true } : found
+    const rights = this.#parts.known.rightsOf(found.contentId ?? found.ticket.swarmId)
+    return { ...found, ...(access === 'private' && { isPrivate: true }), ...(rights && { rights }) }
   }
 
   /** Answers null for a URL that this node does not read for the caller. The caller then asks the next owner, or reads the URL itself. */
@@ -411,7 +422,7 @@ function namesLoopback(url: string): boolean {
 function openedAt(provider: Callee, answer: OpenResult): Opened {
   const { ticket, contentId, totalBytes } = answer
   const known = contentId === undefined || totalBytes === undefined ? undefined : { contentId, totalBytes }
-  return { ticket, known, provider, publication: undefined, isPrivate: answer.isPrivate === true }
+  return { ticket, known, provider, publication: undefined, isPrivate: answer.isPrivate === true, rights: answer.rights }
 }
 
 /** A content that this node provides. */

@@ -8,6 +8,7 @@ import { z } from 'zod'
 import { bytes, hex, nodeName, rules, ticket, time } from '../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../schemas/inferred.ts'
+import { sourceRights } from './source-rights.ts'
 
 const idText = z.string().regex(/^[0-9a-f]{8,64}$/)
 
@@ -53,6 +54,8 @@ const openResult = z.nullable(
     isCurrent: z.exactOptional(z.boolean()),
     /** The content is not for every member: the caller must not give it to others by its id. */
     isPrivate: z.exactOptional(z.boolean()),
+    /** For an id: who could read the content at its source. An agent of 0.6.0 does not tell. */
+    rights: z.exactOptional(sourceRights),
     /** The member that issued the ticket, if the owner of the URL does not have the content itself. */
     holder: z.exactOptional(nodeName),
     /** Warnings for the user, one sentence each. */

@@ -9,6 +9,7 @@ import type { Caller } from '../../transfer/data-plane/data-plane.ts'
 import { asPolycastError, fail } from '../../../system/errors.ts'
 import { nodeCall, type NodeCall } from '../../cluster/calls/node-call.ts'
 import type { Node } from '../../cluster/node/node.ts'
+import { sourceRights } from './source-rights.ts'
 
 export interface Copies {
   contentId: string
@@ -30,7 +31,14 @@ const UNPIN_TIMEOUT_MS = 10_000
 /** Contents that one replica fetches for pins at the same time. */
 const MAX_PINNING = 64
 
-const pinParams = z.object({ ticket, contentId: hex, totalBytes: bytes, giver: nodeName, isPrivate: z.boolean() })
+const pinParams = z.object({
+  ticket,
+  contentId: hex,
+  totalBytes: bytes,
+  giver: nodeName,
+  isPrivate: z.boolean(),
+  rights: z.exactOptional(sourceRights),
+})
 const CONTENT_PIN = nodeCall('content.pin', pinParams, nothing)
 const CONTENT_UNPIN = nodeCall('content.unpin', z.object({ contentId: hex }), nothing)
 
@@ -63,9 +71,9 @@ export class ContentPins {
 
   /** Has so many replicas pin a content. A replica that fails is replaced by the next one. Errors: as `findWhole`, too-few-copies. */
   async pin(id: string, copies: number, signal: AbortSignal): Promise<Copies> {
-    const { calls, records } = this.#parts
-    const { ticket, known, provider, isPrivate = false } = await this.findWhole(id, signal)
-    const params = { ticket, ...known, giver: provider?.name ?? calls.selfName, isPrivate }
+    const { calls, records, locator } = this.#parts
+    const { ticket, known, provider, isPrivate = false, rights } = locator.withRights(await this.findWhole(id, signal))
+    const params = { ticket, ...known, giver: provider?.name ?? calls.selfName, isPrivate, ...(rights && { rights }) }
     const candidates = rendezvousOrder(records.replicas.all(), known.contentId).toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
     const members: string[] = []
     const reasons = candidates.length < copies ? [`the cluster has ${candidates.length} live replicas`] : []
@@ -110,12 +118,12 @@ export class ContentPins {
     return {}
   }
 
-  async #pinHere({ ticket, giver, isPrivate, ...known }: z.infer<typeof pinParams>): Promise<void> {
+  async #pinHere({ ticket, giver, isPrivate, rights, ...known }: z.infer<typeof pinParams>): Promise<void> {
     const { dataPlane, fetcher, closing: signal } = this.#parts
     if (this.#pinning >= MAX_PINNING) throw fail('overloaded', { reason: `it fetches ${MAX_PINNING} contents for pins already` })
     this.#pinning++
     try {
-      const opened = { ticket, known, provider: { name: giver }, publication: undefined, isPrivate }
+      const opened = { ticket, known, provider: { name: giver }, publication: undefined, isPrivate, rights }
       await fetcher.opened(opened, { isFresh: false, signal, onProgress: () => undefined })
       await dataPlane.pin(known.contentId)
     } finally {

@@ -32,6 +32,7 @@ export interface ContentsOptions {
 }
 
 export class Contents {
+  readonly known: KnownContents
   readonly transfers: Transfers
   readonly s3: S3Sources
   readonly listings: Listings
@@ -46,6 +47,7 @@ export class Contents {
   readonly #threads: SharedThreads
 
   private constructor(node: Node, { known, mayHave, memberReads, s3: settings, updates }: ContentsOptions, register: BlobRegister) {
+    this.known = known
     const transfers = (this.transfers = new Transfers(node.dataPlane))
     const s3 = (this.s3 = new S3Sources({ ...node, settings }))
     const listings = (this.listings = new Listings({ ...node, known, http: settings?.http ?? {}, s3: () => s3.lister() }))
@@ -54,8 +56,17 @@ export class Contents {
     const urlParts = new UrlParts({ ...node, publisher, records: sources })
     const urlResolver = new UrlResolver({ ...node, publisher, listings, known, records: sources, urlParts, mustProve: node.isSecured })
     this.urlResolver = urlResolver
-    const locator = (this.locator = new ContentLocator({ ...node, publisher, listings, urlResolver, transfers, mayHave, memberReads }))
-    const fetcher = (this.fetcher = new ContentFetcher({ ...node, publisher, urlResolver, locator, listings, transfers }))
+    const locator = (this.locator = new ContentLocator({
+      ...node,
+      known,
+      publisher,
+      listings,
+      urlResolver,
+      transfers,
+      mayHave,
+      memberReads,
+    }))
+    const fetcher = (this.fetcher = new ContentFetcher({ ...node, known, publisher, urlResolver, locator, listings, transfers }))
     const threads = (this.#threads = new SharedThreads(node.dataDirectory)).load
     this.blobs = new BlobService({ ...node, known, register, publisher, locator, transfers, threads })
     this.updates = updates && new Updates({ ...node, ...updates, known, publisher, transfers, threads })

@@ -1,4 +1,5 @@
 /** A node's memory of where its contents came from. The ledger keeps it; this is the part that the modules of this folder need. */
+import type { KnownRights, RightsRecord } from './source-rights.ts'
 
 /** The content that a URL stood for when it was last fetched, and the source's version of it, if it names one. */
 export interface KnownName {
@@ -23,9 +24,10 @@ export type KnownRecord =
   | { t: 'path'; path: string; stamp: string; contentId: string }
   /** The members of this selector were given the content. An empty selector means any member that proves its access at the source. */
   | { t: 'given'; contentId: string; to: string }
+  | RightsRecord
 
 /** Looks up and records the origins of contents. */
-export interface KnownContents {
+export interface KnownContents extends KnownRights {
   /** The content that a URL stood for when it was last fetched. */
   nameOf(url: string): KnownName | undefined
   /** The content id whose bytes were found to have a digest (`sha256:…`, `blake3:…`). */

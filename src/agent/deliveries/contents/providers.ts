@@ -67,6 +67,6 @@ export async function findProvider(
     here !== undefined && locator.mayGiveFor(options.forMember, here)
       ? openedHere(here)
       : await locator.id(source.id, { ...options, avoid })
-  if (opened !== undefined) return opened
+  if (opened !== undefined) return locator.withRights(opened)
   throw withDamage(fail('content-not-found', { id: source.id, where: 'on any live member' }), await publisher.damageOf(source.id))
 }

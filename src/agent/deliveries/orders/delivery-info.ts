@@ -7,6 +7,7 @@ import type { Inferred } from '../../schemas/inferred.ts'
 import { byteCount as bytes, errorBody, milliseconds, priority } from '../../cluster/calls/call-fields.ts'
 import { deliveryMember, memberState, receipt, windowAt } from './receipt-fields.ts'
 import { yielding, yieldingMembers } from './yielding-fields.ts'
+import { sourceRights } from '../contents/source-rights.ts'
 
 export type { DeliveryMember, Receipt } from './receipt-fields.ts'
 
@@ -142,6 +143,7 @@ export const getResult = z.object({
       .readonly()
       .describe('parts of the source that were left out, or that this is the last known content of a source that could not be fetched'),
   ),
+  rights: optional(sourceRights.describe('for a content id whose source was not open to all users')),
   path: optional(text),
   method: optional(text.describe('reflink, move or copy')),
   durationMs: milliseconds,

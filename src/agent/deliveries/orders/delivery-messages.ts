@@ -122,6 +122,8 @@ const offerParams = z.object({
   isTree: z.exactOptional(z.boolean()),
   /** The attributes of a single file, if the origin knows its source. */
   attributes: z.exactOptional(fileAttributes),
+  /** Stands in for the placing's `isPrivate` if the order names a mode. It only goes into the note of source-rights.ts. */
+  hasCredentials: z.exactOptional(z.literal(true)),
   placing: z.exactOptional(placing),
   /**
    * Used where one of two orders has no rank. Orders of one sender are compared by series and

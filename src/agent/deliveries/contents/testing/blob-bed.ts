@@ -99,6 +99,7 @@ export class BlobBed {
     // These tests have no deliveries, so no content is restricted to a selector.
     const mayHave = this.#options.isSecured ? (): 'open' => 'open' : undefined
     const locator = new ContentLocator({
+      known,
       calls,
       clock,
       time,
@@ -228,6 +229,7 @@ export class BlobBed {
       nameOf: () => undefined,
       contentOfPath: () => undefined,
       knownPath: () => undefined,
+      rightsOf: () => undefined,
       contentOfDigest: (digest) => digests.get(digest),
       record: (record: KnownRecord) => {
         if (record.t === 'digest') digests.set(record.digest, record.contentId)

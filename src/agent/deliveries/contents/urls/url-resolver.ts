@@ -33,6 +33,8 @@ import { hasQuery, keyOf, loggable } from '../source-name.ts'
 import type { UrlSource } from '../source-name.ts'
 import type { UrlParts } from './url-parts.ts'
 import type { RecordedSource, SourceIdentity, SourceRecord, SourceRecords, Unfinished } from './source-records.ts'
+import { noteRights, WITH_CREDENTIALS } from '../source-rights.ts'
+import { modesOfSource } from '../../../../outputs/private-source.ts'
 
 /** How new a URL's content has to be. */
 export interface Freshness {
@@ -246,6 +248,7 @@ export class UrlResolver {
     const end = (): void => lease.end()
     const keep = ({ contentId, totalBytes, version }: Sealed, name: string, rules: readonly string[]): void => {
       reading.contentId = contentId
+      if (hasCredentials(source)) noteRights(this.#parts.known, contentId, WITH_CREDENTIALS)
       // A later reading has the newer result.
       if (lease.isOver) return
       this.#parts.clock.schedule(KEEP_MS, end)
@@ -402,6 +405,11 @@ function secretsOf(source: UrlSource): string {
 function textOf(headers: UrlSource['headers']): string {
   const names = Object.keys(headers).toSorted()
   return names.length === 0 ? '' : JSON.stringify(names.map((name) => [name, headers[name]]))
+}
+
+/** The URL of a prefix names a signer unless its order is anonymous (s3/prefix-url.ts). */
+function hasCredentials({ url, headers }: UrlSource): boolean {
+  return modesOfSource({ source: url, headers, s3: { anonymous: !/[?&]polycast-signer=/.test(url) } }).isPrivate === true
 }
 
 function isProvedByListing({ url }: UrlSource): boolean {

@@ -28,6 +28,7 @@ import { pooled } from '../../../../system/mounts/pool-calls.ts'
 import { findHung } from '../../../../system/mounts/hung-disks.ts'
 import { untilDiskAnswers } from '../receiving/disk-waits.ts'
 import { hungDiskText } from '../../../../core/delivery/receipt.ts'
+import { noteRights, WITH_CREDENTIALS } from '../../contents/source-rights.ts'
 
 const PROGRESS_MS = 100
 /** The most fetches of a content that keeps disappearing before it can be written. */
@@ -222,16 +223,20 @@ export class RunningGet implements Get {
   }
 
   async #bringOnce(startedAt: number): Promise<GetResult> {
-    const { dataPlane, time } = this.#parts
-    const { output } = this.#record
+    const { dataPlane, ledger, clock, time } = this.#parts
+    const { output, modes, allow = [] } = this.#record
     const acquired = await this.#acquireChecked()
     const { info } = acquired
+    if (modes?.isPrivate === true) noteRights(ledger, info.id, WITH_CREDENTIALS)
+    const rights = this.#source.kind === 'id' ? ledger.rightsOf(info.id) : undefined
+    const { mode, ...privacy } = rights ?? {}
     await this.#untilDiskAnswers()
     const overwrite = output !== undefined && (await this.#mayOverwrite(output))
     if (this.#abort.signal.aborted) throw fail('cancelled', { reason: 'before it was written' })
     this.#lastWork = `the disk of ${output}`
     // From here on the get cannot be cancelled. A client that cancels now is told that the output is there.
-    const request = { overwrite, isGet: true, placing: { ...this.#record.modes, allow: this.#record.allow ?? [] } } as const
+    const attributes = mode === undefined ? {} : { attributes: { mode, modifiedAtMs: clock.now() } }
+    const request = { overwrite, isGet: true, placing: { ...modes, ...privacy, allow }, ...attributes } as const
     const written = output === undefined ? undefined : await dataPlane.output(info.id, output, request)
     const warnings = [...(acquired.warnings ?? []), ...(written?.files?.warnings ?? [])]
     return {
@@ -243,6 +248,7 @@ export class RunningGet implements Get {
       ...wireBytesOf(acquired),
       reusedBytes: acquired.reusedBytes,
       from: acquired.from,
+      ...(rights && { rights }),
       ...(warnings.length === 0 ? {} : { warnings }),
       ...(output === undefined || written === undefined ? {} : { path: output, method: written.method }),
       durationMs: time.now() - startedAt,

@@ -54,10 +54,12 @@ export class Gets {
     const digest = order.digest === undefined ? undefined : parseDigest(order.digest)
     if (order.output !== undefined && !isAbsolute(order.output))
       throw fail('usage', { reason: `The output "${order.output}" is not an absolute path.` })
+    const modes = modesOfSource(order)
     const record: GetRecord = {
       id: order.id ?? newId('get', this.#parts.clock.now()),
       source: withoutHeaders(source),
-      ...(order.output === undefined ? {} : { output: resolve(order.output), modes: modesOfSource(order) }),
+      ...(order.output === undefined ? {} : { output: resolve(order.output) }),
+      ...((order.output !== undefined || modes.isPrivate) && { modes }),
       ...(order.overwrite === undefined ? {} : { overwrite: order.overwrite }),
       ...(digest === undefined ? {} : { digest: digest.text }),
       ...(order.priority && { priority: order.priority }),

@@ -29,7 +29,7 @@ export interface OrderRecord extends Omit<z.output<typeof copiedOrder>, 'lead' |
 }
 
 /** The fields of an order that depend on the first answer of its source. */
-export type OpenedTerms = Pick<OrderRecord, 'name' | 'placing' | 'signed' | 'replaces'>
+export type OpenedTerms = Pick<OrderRecord, 'name' | 'attributes' | 'hasCredentials' | 'placing' | 'signed' | 'replaces'>
 
 /** The part of an order from which it is shown. */
 export type ShownOrder = Omit<OrderRecord, 'ticket' | 'isTracker' | 'attempt' | 'givenAt'>
@@ -59,7 +59,7 @@ export interface GetRecord {
   isFresh: boolean
   mayBeStale?: boolean
   allow?: readonly string[]
-  /** For a get with an output. Version 0.6.0 leaves this out. */
+  /** For a get with an output or with credentials. Version 0.6.0 leaves this out. */
   modes?: SourceModes
   /** Whether a client is waiting for the get, in which case a restart ends it. */
   isAttended: boolean

@@ -8,6 +8,7 @@ import type { OrderChange } from '../../../../core/delivery/order.ts'
 import { ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { Receipt } from '../delivery-info.ts'
 import type { LedgerLimits, LedgerRecord, GetRecord, InboundTerms, OrderRecord } from './ledger-records.ts'
+import type { SourceRights } from '../../contents/source-rights.ts'
 
 /**
  * Ended deliveries with uninformed members are kept up to this multiple of the limit. A member that asks about a forgotten delivery is told
@@ -31,6 +32,8 @@ export class LedgerState {
   readonly paths: Map<string, { stamp: string; contentId: string }> = new Map()
   /** For each content, the selectors of the members that were given it. */
   readonly given: Map<string, Set<string>> = new Map()
+  /** Only the contents that are not public. */
+  readonly rights: Map<string, SourceRights> = new Map()
   readonly orders: Map<string, OrderRecord> = new Map()
   readonly received: ReceiverLedger<InboundTerms, Receipt>
   readonly gets: Map<string, GetRecord> = new Map()
@@ -82,6 +85,11 @@ export class LedgerState {
         trim(this.given, this.#limits.names)
         return
       }
+      case 'rights':
+        this.rights.delete(record.contentId)
+        if (Object.keys(record.rights).length > 0) this.rights.set(record.contentId, record.rights)
+        trim(this.rights, this.#limits.names)
+        return
       case 'order':
         this.#forget(record.order.id)
         this.orders.set(record.order.id, { ...record.order, members: nameless(record.order.members) })
@@ -162,6 +170,7 @@ export class LedgerState {
     for (const [digest, contentId] of this.digests) yield { t: 'digest', digest, contentId }
     for (const [path, known] of this.paths) yield { t: 'path', path, ...known }
     for (const [contentId, selectors] of this.given) for (const to of selectors) yield { t: 'given', contentId, to }
+    for (const [contentId, rights] of this.rights) yield { t: 'rights', contentId, rights }
     for (const order of this.orders.values()) yield* recordsOf(this.#unpacked(order))
     yield* this.received.entries()
     for (const get of this.gets.values()) yield { t: 'get', get }

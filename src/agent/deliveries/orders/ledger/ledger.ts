@@ -17,6 +17,7 @@ import { RecordLog, type LogOptions } from '../../../../system/files/record-log.
 import type { TimeMark } from '../../../../system/time/steady-time.ts'
 import type { OrderTime } from '../../../../core/delivery/order-clock.ts'
 import type { ReceiverEntry, ReceiverLedger } from '../../../../core/delivery/receiver/receiver-ledger.ts'
+import type { SourceRights } from '../../contents/source-rights.ts'
 
 const NOBODY: ReadonlySet<string> = new Set()
 /** A full table of names takes tens of megabytes, so its limit shrinks with the memory. It stays well above that of contents. */
@@ -106,6 +107,10 @@ export class Ledger implements KnownContents {
 
   knownPath(path: string): { readonly stamp: string; readonly contentId: string } | undefined {
     return this.#state.paths.get(path)
+  }
+
+  rightsOf(contentId: string): SourceRights | undefined {
+    return this.#state.rights.get(contentId)
   }
 
   /** The selectors of the members that were given a content; empty if no delivery has named any. */

@@ -89,8 +89,10 @@ export const shownOrder = z.object({
   createDirectories: z.boolean().default(false),
   /** Whether the content is a directory tree, where that is known before its manifest. */
   isTree: optional(z.boolean()),
-  /** The attributes of the source, if it is on this machine. */
+  /** The attributes of the source, if it is on this machine, or if it is a content id whose source kept some users out. */
   attributes: optional(fileAttributes),
+  /** See `OfferParams`. */
+  hasCredentials: optional(z.literal(true)),
   placing: optional(placing),
   steps: optional(steps),
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */

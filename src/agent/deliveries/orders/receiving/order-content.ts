@@ -24,6 +24,8 @@ import { DELIVERY_PROGRESS } from '../delivery-messages.ts'
 import { mayOrdererRead } from './readable-versions.ts'
 import { untilDiskAnswers } from './disk-waits.ts'
 import { findHungBelow } from '../../../../system/mounts/hung-disks.ts'
+import { noteRights } from '../../contents/source-rights.ts'
+import { rightsOfOrder } from '../order-rights.ts'
 
 type ByteCounts = Pick<TransferProgress, 'receivedBytes' | 'savedBytes' | 'multicastBytes' | 'reusedBytes'>
 
@@ -166,6 +168,9 @@ export class OrderContent {
       update?.note(progress)
       this.report(progress)
     }
+    // Other members can find the content here while it arrives.
+    const rights = rightsOfOrder(this.record)
+    noteRights(this.parts.ledger, this.record.ticket.swarmId, rights)
     this.#hold = this.parts.transfers.join(this.record.ticket, onProgress, {
       ...options,
       orderId: this.record.id,
@@ -184,6 +189,7 @@ export class OrderContent {
       if (isPolycastError(error, 'too-little-memory')) throw error
     })
     const [result] = await orCancelled(Promise.all([done, checked]), this.signal).finally(() => (this.isFetching = false))
+    noteRights(this.parts.ledger, result.contentId, rights)
     update?.note(result, true)
     const { totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes } = result
     this.progress = { ...this.progress, totalBytes, receivedBytes, savedBytes, multicastBytes, reusedBytes }

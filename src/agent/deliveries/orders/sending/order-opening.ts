@@ -21,6 +21,8 @@ import type { DryRunParts } from './dry-run.ts'
 import { sparing } from './order-choice.ts'
 import { readingAgain, sourceOf } from './ticket-supplier.ts'
 import type { TicketSupplier, Supply } from './ticket-supplier.ts'
+import { noteRights } from '../../contents/source-rights.ts'
+import { rightsOfOrder, termsOfRights } from '../order-rights.ts'
 
 export interface OpeningParts extends DryRunParts {
   readonly calls: Calls
@@ -72,18 +74,25 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   })
   const supply = isDryRun ? await (await import('./dry-run.ts')).fingerprintSupply(parts, opened, signal) : opened
   // A dry run gives its content to nobody, so no member may fetch that by its id.
-  const read = isDryRun && guard !== undefined && source.kind === 'path' ? await opened.sealed : undefined
-  if (read !== undefined) await parts.ledger.record({ t: 'given', contentId: read.contentId, to: '' })
+  const read = isDryRun && source.kind === 'path' ? await opened.sealed : undefined
+  if (read !== undefined && guard !== undefined) await parts.ledger.record({ t: 'given', contentId: read.contentId, to: '' })
   const terms: OpenedTerms = { name: isNamed ? order.name : opened.ticket.name, ...sparing(order, opened.rules) }
+  // An upload has the attributes of its own source. Images and upgrades go to no destination of the user's.
+  if (source.kind === 'id' && (order.attributes ?? order.archive ?? order.steps?.program) === undefined)
+    Object.assign(terms, termsOfRights({ ...order, ...terms }, opened.rights))
   const whole = { ...order, ...terms }
+  // An inherited order is only another node's claim, which must not make a content public.
+  if (isOwn(order, calls.selfName)) noteRights(parts.ledger, read?.contentId ?? opened.ticket.swarmId, rightsOfOrder(whole))
   const isMoved = wantedPath(whole) !== wantedPath(order)
   if (isMoved && order.replaces !== undefined) terms.replaces = await parts.standingLike(whole, signer)
   if (guard !== undefined && signer !== undefined) terms.signed = guard.sign(wordsOf(whole, calls.selfName), termsOf(whole), signer)
   if (given !== undefined) return { ...supply, terms }
   // The last coordinator may have made offers just before it was lost, so the source counts as read again.
   if (order.signed === undefined) return { ...supply, terms, isAnew: true }
-  if (!isMoved && isDeepStrictEqual(whole.placing, order.placing)) return { ...supply, terms: { name: order.name }, isAnew: true }
-  throw fail('cancelled', { reason: 'the source gave a file name or ignore rules that the signed order does not cover; send it again' })
+  if (!isMoved && isDeepStrictEqual(whole.placing, order.placing)) return { ...supply, terms: { ...terms, name: order.name }, isAnew: true }
+  throw fail('cancelled', {
+    reason: 'the source gave a file name, ignore rules or rights that the signed order does not cover; send it again',
+  })
 }
 
 /** Agents of 0.6.0 would let an empty directory remove their files. */

@@ -55,6 +55,7 @@ import { findRepeated, isSameTarget, sameOrder } from './repeated-orders.ts'
 import { pinnedName } from '../image-kind.ts'
 import type { Inventory } from '../../../cluster/inventory/inventory.ts'
 import { pooled } from '../../../../system/mounts/pool-calls.ts'
+import { modesOfSource } from '../../../../outputs/private-source.ts'
 
 interface Parts
   extends
@@ -288,6 +289,7 @@ export class Orders {
       ...shape,
       ...packed?.fields,
       ...(placing === undefined ? {} : { placing }),
+      ...(placing?.mode !== undefined && modesOfSource(order).isPrivate && { hasCredentials: true }),
       ...(choice === undefined ? {} : { choice }),
       timeoutMs,
       ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),

@@ -120,6 +120,7 @@ function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTrack
     createDirectories: order.createDirectories,
     ...(order.isTree === undefined ? {} : { isTree: order.isTree }),
     ...(order.attributes === undefined ? {} : { attributes: order.attributes }),
+    ...(order.hasCredentials && { hasCredentials: true }),
     ...(order.placing === undefined ? {} : { placing: order.placing }),
     ...(order.returnsTo === undefined ? {} : { target: { contentId: order.contentId ?? '', isTree: order.isTree !== false } }),
     ...(order.rank === undefined ? {} : { rank: order.rank }),

@@ -30,6 +30,9 @@ import type { Supply } from './ticket-supplier.ts'
 import { isVouchedFor } from './content-access.ts'
 import { SupplyLine } from './supply-line.ts'
 import type { SupplyLineParts } from './supply-line.ts'
+import { noteRights } from '../../contents/source-rights.ts'
+import { rightsOfOrder } from '../order-rights.ts'
+import { isOwn } from '../../../../core/delivery/lead.ts'
 
 export interface SentDeliveryParts extends ReceiverCallParts, SupplyLineParts, RetirementParts {
   readonly isTemporary: boolean
@@ -348,6 +351,7 @@ export class SentDelivery {
         this.#endReading()
         if (guard !== undefined && isVouchedFor(order, this.#parts.calls.selfName))
           this.#record({ t: 'given', contentId: sealed.contentId, to: order.selector })
+        if (isOwn(order, this.#parts.calls.selfName)) noteRights(this.#parts.ledger, sealed.contentId, rightsOfOrder(order))
         if (order.contentId !== sealed.contentId) this.#record({ t: 'order-sealed', id, ...sealed })
         this.handle({ type: 'progress', members: [] })
       },

@@ -15,6 +15,7 @@ import { loggable } from '../../contents/source-name.ts'
 import type { SourceName } from '../../contents/source-name.ts'
 import { NO_TICKET } from '../delivery-messages.ts'
 import type { OpenedTerms, OrderRecord } from '../ledger/ledger-records.ts'
+import type { SourceRights } from '../../contents/source-rights.ts'
 
 /** A ticket, and what is known of its content. */
 export interface Supply {
@@ -27,6 +28,8 @@ export interface Supply {
   readonly warnings?: readonly string[] | undefined
   /** The rules of the ignore file of a prefix. */
   readonly rules?: readonly string[] | undefined
+  /** See `Opened`. */
+  readonly rights?: SourceRights | undefined
   /** Set for the first supply of an order. */
   readonly terms?: OpenedTerms
   /** Resolves with undefined if no reachable node knows the content's id; the receipts will then tell it. Rejects if the source fails. */
@@ -55,10 +58,10 @@ export class TicketSupplier {
     const { locator } = this.#parts
     const { signal } = options
     const opened = await findProvider(this.#parts, source, options)
-    const { ticket, warnings, rules, publication } = opened
+    const { ticket, warnings, rules, rights, publication } = opened
     const sealed = publication?.sealed ?? locator.sealed(opened, signal)
     sealed.catch(() => undefined) // The source may fail before the supply is used, and some supplies never are.
-    const supply = { ticket, warnings, rules, isTracker: publication !== undefined, sealed }
+    const supply = { ticket, warnings, rules, rights, isTracker: publication !== undefined, sealed }
     if (supply.isTracker || source.kind !== 'url') return supply
     return { ...supply, provider: (isProbed) => locator.providerOf(opened, sealed, isProbed) }
   }

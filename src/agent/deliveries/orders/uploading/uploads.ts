@@ -25,6 +25,10 @@ import { choiceOf } from '../sending/order-choice.ts'
 import { UnfinishedUploads } from './unfinished-uploads.ts'
 import { gather } from './upload-gathering.ts'
 import type { PathQuestion, UploadInfo, UploadRequest } from './upload-info.ts'
+import { noteRights, rightsOfMode } from '../../contents/source-rights.ts'
+import { nativePath } from '../../../../system/files/native-path.ts'
+import { pooled } from '../../../../system/mounts/pool-calls.ts'
+import { sentMode } from '../../../transfer/sources/sent-mode.ts'
 
 export interface UploadSettings {
   /** 0 refuses all uploads. */
@@ -173,6 +177,8 @@ export class Uploads {
     )
     const { ticket, known, sealed } = await contents.publisher.path(path, { choice, allow: ['source-open', 'source-incomplete'] })
     const { contentId } = await sealed.finally(contents.publisher.want(ticket.swarmId))
+    const found = await pooled.stat(nativePath(path)).catch(() => undefined)
+    noteRights(contents.known, contentId, found && rightsOfMode(sentMode(path, isTree ? 'directory' : 'file', found.mode)))
     if (known === undefined && isSecured) await contents.urlResolver.keepPrivate(contentId)
     return contentId
   }
