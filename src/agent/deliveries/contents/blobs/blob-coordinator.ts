@@ -11,7 +11,7 @@ import { Reads, type Lease, type ReadPolicy } from '../read-once/read-once.ts'
 import { isFault } from '../../../../core/delivery/fault.ts'
 import type { BlobCalls } from './blob-calls.ts'
 import type { BlobHolders } from './blob-holders.ts'
-import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, STATUS_WAIT_MS } from './blob-messages.ts'
+import { ASK_WAIT_MS, BLOB_ASK, BLOB_BEGIN, STATUS_WAIT_MS, UNTOLD_BYTES } from './blob-messages.ts'
 import type { AskParams, AskResult, BeginParams, BeginResult, BlobLocation, BlobOffer, BlobStatus } from './blob-messages.ts'
 import type { BlobRegister } from './blob-register.ts'
 
@@ -79,6 +79,8 @@ export class BlobCoordinator {
     try {
       const answer = await within(clock, ASK_WAIT_MS, this.#answer(params, from, ended.signal), closing)
       if (closing.aborted) throw fail('shutting-down', {})
+      // A caller that may have a private blob knows its length already, because the key is made of it.
+      if (answer?.state === 'come' && answer.ticket.lock !== undefined) return { ...answer, totalBytes: undefined }
       return answer ?? { state: 'wait' }
     } finally {
       ended.abort()
@@ -130,8 +132,10 @@ export class BlobCoordinator {
     const { register, holders, blobCalls, closing } = this.#parts
     const whole = register.whole(digest)
     const found = whole === undefined || whole.contentId === gone ? undefined : await holders.find(digest, whole)
-    if (found !== undefined)
-      return { instead: { at: 'whole', contentId: found.contentId, totalBytes: found.totalBytes, holder: found.giver } }
+    if (found !== undefined) {
+      const totalBytes = found.ticket.lock === undefined ? found.totalBytes : UNTOLD_BYTES
+      return { instead: { at: 'whole', contentId: found.contentId, totalBytes, holder: found.giver } }
+    }
     if (whole?.contentId === gone) register.noteGone(digest)
     await this.#resume(digest)
     const other = this.#reads.leaseOf(digest)

@@ -98,6 +98,34 @@ test('those who have the key share one reading; nobody else learns a pass, while
   assert.equal(bed.cluster.sources.get(order.source!.url)?.fetches, 1)
 })
 
+test('of a private blob, only its coordinators learn the length and all holders; a member with the key still gets it', async (t) => {
+  const names = Array.from({ length: 12 }, (_, index) => `n${index}`)
+  const bed = await BlobBed.open(t, names, { isSecured: true })
+  const bytes = randomBytes(5_001)
+  const [end, letEnd] = gate()
+  const order = orderOf(bed, bytes, { end })
+  const { digest } = order
+  const ranked = bed.coordinators(digest)
+  const [reader = '', holder = '', late = '', stranger = ''] = ranked.slice(8)
+  const open = (name: string, one: BlobOrder) => bed.during(bed.of(name).open(one, new AbortController().signal))
+  const standing = { digest, known: 'none', waitMs: 0 }
+  const LENGTH = /:5001\b/
+  const read = await open(reader, { ...order, size: bytes.length })
+  assert.doesNotMatch(await askAround(bed, stranger, digest, []), LENGTH)
+  letEnd()
+  await bed.during(read.whole)
+  await bed.during(get(bed, holder, order))
+  assert.doesNotMatch(await askAround(bed, stranger, digest, []), LENGTH)
+  assert.deepEqual(await call(bed, stranger, holder, 'blob.standing', standing), { state: 'none' })
+  assert.match(JSON.stringify(await call(bed, ranked[7]!, holder, 'blob.standing', standing)), LENGTH)
+  // A node that fetches from the reader must not take it for lost.
+  assert.match(JSON.stringify(await call(bed, holder, reader, 'blob.standing', standing)), /"whole"/)
+
+  const blob = await open(late, { digest, key: order.key! })
+  assert.ok((await bed.during(readAll(blob))).equals(bytes))
+  assert.equal(bed.cluster.sources.get(order.source!.url)?.fetches, 1)
+})
+
 test('a public blob needs no key, also after restarts; a private one is public once a registry gives it to everybody', async (t) => {
   const bed = await secured(t)
   const [base, layer] = [randomBytes(5 * KIB), randomBytes(5 * KIB)]

@@ -19,6 +19,9 @@ export const ASK_WAIT_MS = 5_000
 /** A node answers `blob.standing` after this time at the latest, ms. */
 export const STATUS_WAIT_MS = 30_000
 
+/** Stands for the length of a private blob where an answer must have one. A secured cluster takes lengths only from tickets and offers. */
+export const UNTOLD_BYTES = 0
+
 /** The ticket of a blob. That of a private one has a `lock` in place of its pass and header (locked-ticket.ts). */
 export type BlobTicket = Inferred<typeof blobTicket>
 const blobTicket = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))

@@ -13,6 +13,7 @@ import type { ArrivalParts } from './blob-arrival.ts'
 import { BlobCalls } from './blob-calls.ts'
 import { BlobCoordinator } from './blob-coordinator.ts'
 import { BlobDifferences, type BlobHere } from './differences/blob-differences.ts'
+import { BlobDiscretion, type StatusCaller } from './blob-discretion.ts'
 import { BlobLocks } from './blob-locks.ts'
 import { BLOB_DIFFERENCE, BLOB_STANDING, joinOlder } from './blob-messages.ts'
 import type { BlobStatus, StatusParams } from './blob-messages.ts'
@@ -63,6 +64,8 @@ const LAST_WRITES_MS = 2_000
 export class Blobs implements BlobSupply {
   readonly #parts: ArrivalParts
   readonly #selfName: string
+  /** Undefined outside of secured clusters. */
+  readonly #discretion: BlobDiscretion | undefined
   readonly #arrivals = new Map<string, BlobArrival>()
   /** The partial blobs that were not wanted since the last sweep. */
   #idle = new Set<string>()
@@ -82,12 +85,13 @@ export class Blobs implements BlobSupply {
       if (calls.live().length > 0) differences.prepare({ digest, older })
     }
     this.#parts = { ...parts, readings, reads, rebuilding: { ...parts, paces: new BlobPaces() } }
+    this.#discretion = isSecured ? new BlobDiscretion(calls.selfName, parts.blobCalls.coordinators) : undefined
     calls.handle(BLOB_DIFFERENCE, async (sent, from) => {
       const params = joinOlder(sent)
       const permitted = (await locks?.permitted(params, from.name)) ?? params
       return differences.serve(permitted)
     })
-    calls.handle(BLOB_STANDING, (params) => this.#serveStatus(params))
+    calls.handle(BLOB_STANDING, (params, from) => this.#serveStatus(params, from))
     new BlobCoordinator({ ...parts, holders: new BlobHolders(parts) }).serve()
     void this.#sweepLeftovers()
   }
@@ -191,7 +195,7 @@ export class Blobs implements BlobSupply {
     return this.#hold(order)
   }
 
-  async #serveStatus({ digest, known, waitMs }: StatusParams): Promise<BlobStatus> {
+  async #serveStatus({ digest, known, waitMs }: StatusParams, caller: StatusCaller): Promise<BlobStatus> {
     const { clock, waiters, closing } = this.#parts
     const until = clock.now() + waitMs
     let last = known
@@ -200,7 +204,8 @@ export class Blobs implements BlobSupply {
       const leftMs = until - clock.now()
       const wait = waiters.listen(digest, leftMs)
       try {
-        const status = await this.#statusOf(digest)
+        const own = await this.#statusOf(digest)
+        const status = this.#discretion?.toldTo(caller, digest, own) ?? own
         // A coordinator that is waiting for the ticket is not woken for the states that come before it, because it would only ask again.
         if (BEFORE_READING.indexOf(status.state) > BEFORE_READING.indexOf(last) && BEFORE_READING.includes(last)) last = status.state
         if (status.state !== last || leftMs <= 0) return status

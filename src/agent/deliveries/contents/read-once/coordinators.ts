@@ -3,7 +3,7 @@
  * same one without any message. If no candidate answers, the caller reads the source itself.
  */
 import { asPolycastError, isPolycastError } from '../../../../system/errors.ts'
-import { rendezvousOrder } from '../../../cluster/membership/rendezvous.ts'
+import { rendezvousOrder, weightOf } from '../../../cluster/membership/rendezvous.ts'
 import type { Calls } from '../../../cluster/calls/member-calls.ts'
 import type { Member } from '../../../cluster/membership/member.ts'
 import { ofProxy } from '../../../transfer/sources/network-failure.ts'
@@ -22,6 +22,13 @@ export class Coordinators {
   /** The candidates in the order in which they coordinate a key. */
   of(key: string): Member[] {
     return rendezvousOrder(this.#candidates(), key)
+  }
+
+  /** Whether a name ranks high enough for `ask` to reach it. It need not be a candidate here, because this node may not know it yet. */
+  mayBeAsked(name: string, key: string): boolean {
+    const weight = weightOf(name, key)
+    let ahead = 0
+    return !this.#candidates().some((other) => weightOf(other.name, key) > weight && ++ahead === this.#maxSilent)
   }
 
   /** The first answer to `call` that is not undefined. `onFailure` may throw, to end the search. */
