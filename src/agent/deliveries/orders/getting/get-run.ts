@@ -262,7 +262,8 @@ export class RunningGet implements Get {
     const { ledger, publisher } = this.#parts
     const knownId = this.#source.kind === 'url' && !this.#record.isFresh ? ledger.contentOfDigest(digest.text) : undefined
     const known = knownId === undefined ? undefined : await publisher.complete(knownId)
-    if (known !== undefined) return { info: known, receivedBytes: 0, reusedBytes: 0, from: 'store' }
+    const stored = known && ({ info: known, receivedBytes: 0, reusedBytes: 0, from: 'store' } as const)
+    if (stored !== undefined && (await this.#digestOf(stored, digest)) === digest.text) return stored
     const acquired = await this.#acquire(this.#record.isFresh)
     const actual = await this.#digestOf(acquired, digest)
     if (actual === digest.text) return acquired
@@ -275,11 +276,11 @@ export class RunningGet implements Get {
 
   async #digestOf({ info }: Acquired, digest: Digest): Promise<string> {
     const { ledger } = this.#parts
-    if (ledger.contentOfDigest(digest.text) === info.id) return digest.text
+    if (ledger.contentOfDigest(hashedHere(digest.text)) === info.id) return digest.text
     this.#lastWork = 'the check of the digest'
     const read = (offset: number, length: number): Promise<Uint8Array> => this.#parts.dataPlane.read(info.id, offset, length)
     const actual = `${digest.algorithm}:${await digestOfBytes(read, info.totalBytes ?? info.haveBytes, digest.algorithm, this.#abort.signal)}`
-    await ledger.record({ t: 'digest', digest: actual, contentId: info.id })
+    await Promise.all([actual, hashedHere(actual)].map((key) => ledger.record({ t: 'digest', digest: key, contentId: info.id })))
     return actual
   }
 
@@ -384,4 +385,9 @@ export interface Get {
   readonly done: Promise<GetResult>
   /** Cancels the get. Received chunks are kept. */
   cancel(reason: string): void
+}
+
+/** The ledger's key for a digest that this node has computed. The plain digest may stand for a blob that a peer has only named so. */
+function hashedHere(digest: string): string {
+  return `hashed ${digest}`
 }

@@ -6,6 +6,7 @@ import test from 'node:test'
 import { fail } from '../../../../system/errors.ts'
 import { idOf } from '../../contents/testing/fake-content.ts'
 import type { Ticket } from '../../../transfer/data-plane/data-plane.ts'
+import { Ledger } from '../ledger/ledger.ts'
 import { Bed, failsWith, KIB, URL_A } from '../testing/test-bed.ts'
 import { passUntil, until } from '../../../../system/testing/test-time.ts'
 
@@ -130,6 +131,22 @@ test('the digest of the bytes is checked; a new version at the source is fetched
   await assert.rejects(readFile(output))
   assert.equal((await bed.of('n1').get({ source: 'http://other/', digest: sha(old) }).done).from, 'store', 'found by its digest alone')
   assert.throws(() => bed.of('n1').get({ source: URL_A, digest: 'md5:00' }), failsWith('usage'))
+})
+
+test('a content that a peer has only named by a digest is hashed before a get believes that digest', async (t) => {
+  const bed = await Bed.open(t, ['seed1', 'n1'])
+  const forged = bed.cluster.source('http://forged/', randomBytes(2 * KIB)).bytes
+  const { bytes } = bed.cluster.source(URL_A, randomBytes(2 * KIB))
+  const digest = `sha256:${createHash('sha256').update(bytes).digest('hex')}`
+  await bed.of('n1').get({ source: 'http://forged/' }).done
+  bed.crash('n1')
+  const ledger = await Ledger.open(join(bed.node('n1').disk.directory, 'catalog'))
+  await ledger.record({ t: 'digest', digest, contentId: idOf(forged) })
+  await ledger.close()
+  await bed.start('n1')
+
+  assert.equal((await bed.of('n1').get({ source: URL_A, digest }).done).contentId, idOf(bytes))
+  await assert.rejects(bed.of('n1').get({ source: idOf(forged), digest }).done, failsWith('digest-mismatch'))
 })
 
 test('a source that fails at the owner is the error of the get', async (t) => {
