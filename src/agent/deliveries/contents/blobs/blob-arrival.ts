@@ -15,6 +15,7 @@ import { ProviderFollower } from '../provider-follower.ts'
 import type { ChangeWaiters } from './change-waiters.ts'
 import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
 import type { BlobCalls } from './blob-calls.ts'
+import { withoutRepository } from './blob-discretion.ts'
 import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
 import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
 import { BlobPriority } from './blob-priority.ts'
@@ -379,7 +380,7 @@ export class BlobArrival implements BlobBytes {
       // Another node, or another order on this node, may still reach the registry or be let in.
       if (!hasBrokenOff || this.#broken.push(failed) > MAX_BROKEN) this.#sources.delete(way.by)
     }
-    return { failed: serialiseError(failed) }
+    return { failed: serialiseError(this.#parts.locks === undefined ? failed : withoutRepository(failed)) }
   }
 
   /** Releases the transfers and readings. Releases the content too, once it has no reader. */

@@ -3,6 +3,7 @@
  * length, and that this node has it. Otherwise any member that knows a digest could list the machines that run the image.
  */
 import { remember } from '../../../../core/lib/remember.ts'
+import { PolycastError } from '../../../../system/errors.ts'
 import { isVersionName } from '../digest.ts'
 import type { Coordinators } from '../read-once/coordinators.ts'
 import { UNTOLD_BYTES, type BlobStatus } from './blob-messages.ts'
@@ -39,4 +40,12 @@ export class BlobDiscretion {
     if (status.state === 'reading') return { state: 'reading', ticket: status.ticket }
     return this.#read.has(digest) ? { state: 'whole', contentId: status.contentId, totalBytes: UNTOLD_BYTES } : { state: 'none' }
   }
+}
+
+/** A reader's failure as other members of a secured cluster are told it. The path of its URL would name the repository, so it is cut. */
+export function withoutRepository(error: PolycastError): PolycastError {
+  const params = Object.entries(error.params).map(([name, value]) => {
+    return [name, typeof value === 'string' ? value.replaceAll(/(?<=\bhttps?:\/\/[^\s/]+\/)\S+/g, '…') : value] as const
+  })
+  return new PolycastError(error.code, Object.fromEntries(params))
 }

@@ -126,6 +126,19 @@ test('of a private blob, only its coordinators learn the length and all holders;
   assert.equal(bed.cluster.sources.get(order.source!.url)?.fetches, 1)
 })
 
+test('when the registry fails for a private blob, other members learn its host but not the repository', async (t) => {
+  const bed = await secured(t)
+  const end = Promise.withResolvers<void>()
+  const order = orderOf(bed, randomBytes(5_001), { end: end.promise })
+  const [, reader = '', stranger = ''] = bed.coordinators(order.digest)
+  const blob = await bed.during(bed.of(reader).open(order, new AbortController().signal))
+  end.reject(fail('source-changed', { url: 'https://registry.example/v2/secret-plan/blobs/x', reason: 'its ETag changed' }))
+  await assert.rejects(bed.during(blob.whole), /secret-plan/)
+  const told = await askAround(bed, stranger, order.digest, [])
+  assert.match(told, /registry\.example/)
+  assert.doesNotMatch(told, /secret-plan/)
+})
+
 test('a public blob needs no key, also after restarts; a private one is public once a registry gives it to everybody', async (t) => {
   const bed = await secured(t)
   const [base, layer] = [randomBytes(5 * KIB), randomBytes(5 * KIB)]
