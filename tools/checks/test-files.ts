@@ -24,6 +24,8 @@ export const ALONE: readonly string[] = [
   'test/faults/blobs.test.ts',
   // A writer that loses the CPU in the middle of a write looks like one that rewrites its file, and such a source is refused.
   'test/features/live-directory.test.ts',
+  // A receiver gives up on a sender that is silent for a second. Beside other tests, the sender's thread can wait that long for a core.
+  'test/features/multicast-sessions.test.ts',
   // A multicast session expels a receiver that lags for 250 ms, and not even a high priority rules that out on a full machine.
   ...['multicast', 'multicast-hostile', 'multicast-networks'].map((name) => `test/testbed/${name}.test.ts`),
 ]
