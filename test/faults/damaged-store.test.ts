@@ -6,6 +6,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import { digestOf } from '#src/agent/images/distribution/testing/mock-registry.js'
 import { answer, serve, UnrulyServer } from '#src/agent/transfer/sources/testing/unruly-server.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { hashOf, MIB, receiptOf, sampleText, sha256, until, type Agent } from '../testing/cluster.ts'
 import { get, startMirrors } from '../testing/mirror-client.ts'
 
@@ -54,7 +55,7 @@ test('a holder whose disk changes bytes, and a member', async (all) => {
   })
 
   for (const receiver of agents)
-    await all.test(`a delivery to ${receiver.name} reads the source again, and the new copy keeps the pin`, async () => {
+    await all.test(variation(`a delivery to ${receiver.name} reads the source again, and the new copy keeps the pin`), async () => {
       const { name, bytes, url, id } = await rottenUrl()
       await holder.api('PUT', `/v1/contents/${id}/pin`)
       const receipt = receiptOf(await holder.send(url, { selector: `name=${receiver.name}` }), receiver.name)
@@ -63,7 +64,7 @@ test('a holder whose disk changes bytes, and a member', async (all) => {
       await until('the pin', async () => (await holder.contents()).some((one) => one.id === id && one.pinned && one.state === 'complete'))
     })
 
-  await all.test("a member's pull gets a layer from the registry if its only holder's copy is damaged", async () => {
+  await all.test(variation("a member's pull gets a layer from the registry if its only holder's copy is damaged"), async () => {
     const layer = sampleText('layer', 5 * MIB)
     registry.push('team/app', 'v1', [layer])
     const blob = `/v2/team/app/blobs/${digestOf(layer)}`
@@ -86,7 +87,7 @@ test('a holder whose disk changes bytes, and a member', async (all) => {
     assert.equal((await member.cli('content', 'verify', id)).code, 0)
   })
 
-  await all.test('without a good copy, gets and deliveries fail and name the disk', async () => {
+  await all.test(variation('without a good copy, gets and deliveries fail and name the disk'), async () => {
     const [here, there, sent, gone] = [await rottenUrl(), await rottenUrl(), await rottenUrl(), await rottenUrl()]
     const { code, stderr } = await holder.cli('get', here.id, '-o', path.join(cluster.directory, 'never'))
     assert.equal(code, 1)
@@ -98,7 +99,7 @@ test('a holder whose disk changes bytes, and a member', async (all) => {
     assert.match((await holder.get(gone.url)).error!.message, namesDisk)
   })
 
-  await all.test('the log, the metrics, status and the doctor of another member tell of the damage', async () => {
+  await all.test(variation('the log, the metrics, status and the doctor of another member tell of the damage'), async () => {
     assert.ok(holder.logged('store-damaged').length > 0 && (await holder.metric('polycast_store_damaged_chunks_total')) > 0)
     for (const { stdout } of await Promise.all([holder.cli('status'), member.cli('doctor', 'n1')]))
       assert.match(stdout, /The store of n1 has found damaged chunks/)

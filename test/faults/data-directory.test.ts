@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { AgentInfo } from '#src/agent/api/http/schemas/schemas.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /** Writes the lock as an agent of another machine would, and waits until this agent has exited. */
@@ -18,7 +19,7 @@ async function takeDirectoryOf(agent: Agent): Promise<void> {
   await agent.exited()
 }
 
-test('an agent starts on a copy of the directory of a running one, and both are members', async (t) => {
+test(variation('an agent starts on a copy of the directory of a running one, and both are members'), async (t) => {
   const cluster = await Cluster.open(t)
   const [n1, n2] = (await cluster.startAll(['n1', 'n2'])) as [Agent, Agent]
   const bytes = sampleBytes('copied', 100_000)
@@ -47,7 +48,7 @@ test('an agent whose directory another one has taken ends, says why, and is miss
   assert.notEqual(sent.state, 'done')
 })
 
-test('a coordinator that loses its directory leaves the delivery to a standby', async (t) => {
+test(variation('a coordinator that loses its directory leaves the delivery to a standby'), async (t) => {
   const silent = createServer()
   await once(silent.listen(0, '127.0.0.1'), 'listening')
   t.after(() => silent.close().closeAllConnections())
@@ -71,7 +72,7 @@ test('a coordinator that loses its directory leaves the delivery to a standby', 
   assert.equal(await hashOf(late.received('app')), sha256(bytes))
 })
 
-test('an agent on a copy does not go on with what the first one was told to do', async (t) => {
+test(variation('an agent on a copy does not go on with what the first one was told to do'), async (t) => {
   const cluster = await Cluster.open(t)
   const n1 = await cluster.start('n1')
   const n2 = await cluster.start('n2', { join: [n1] })

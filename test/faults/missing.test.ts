@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
-import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, until, type Agent } from '../testing/cluster.ts'
 import { problemsIn } from '../testing/doctor-problems.ts'
 
@@ -51,7 +50,7 @@ test('machines that went down before a restart, or during it, are named by membe
   await until('n4 is back', async () => (await seen(n1)).includes('n4 alive'))
 })
 
-test(variation('after a power failure the first machine that is back lists the others as missing'), async (t) => {
+test('after a power failure the first machine that is back lists the others as missing', async (t) => {
   const cluster = await Cluster.open(t)
   const n1 = await cluster.start('n1')
   const n2 = await cluster.start('n2', { join: [n1], flags: WEB })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { chmod, mkdir, readdir, readFile, readlink, rm, symlink, writeFile } from 'node:fs/promises'
 import path from 'node:path'
 import { test } from 'node:test'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, KIB, MIB, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
 
 async function put(directory: string, files: Record<string, string | Uint8Array>): Promise<void> {
@@ -94,7 +95,7 @@ test('choosing files', async (t) => {
     for (const name of ['a', 'b']) assert.ok((await readFile(n1.received(`model/${name}`))).equals(blob))
   })
 
-  await t.test('a dry run fails with the same errors as the real delivery would', async () => {
+  await t.test(variation('a dry run fails with the same errors as the real delivery would'), async () => {
     await put(source('shop'), { index: '1', config: '1' })
     assert.match((await send('shop', '-n', '--dest', '.')).stdout, /n1: failed +dest-is-root/)
     const release = ['-n', '--release', '--shared', 'config', '--shared', 'uploads/', '--shared', '.env']
@@ -103,7 +104,7 @@ test('choosing files', async (t) => {
     assert.deepEqual([code, stdout.match(/^n\d(?=: failed +shared-path-missing.*shared\/\.env)/gm)?.toSorted()], [3, ['n2', 'n3']])
   })
 
-  await t.test('the sender does not remove its own source', async () => {
+  await t.test(variation('the sender does not remove its own source'), async () => {
     const build = sender.received('own/build')
     await put(build, { a: '1', '.env': 'secret' })
     const here = (...flags: string[]): Promise<CliResult> => sender.cli('send', build, '--to', 'name=s', '--here', ...flags)
@@ -120,7 +121,7 @@ test('choosing files', async (t) => {
     assert.deepEqual(await namesIn(sender.received('own')), ['build', 'build/.env', 'build/a'])
   })
 
-  await t.test("a dry run lists each member's changes without making them", async () => {
+  await t.test(variation("a dry run lists each member's changes without making them"), async () => {
     const big = sampleBytes('big', 3 * MIB)
     await put(source('site'), { big, same: '1', edited: '1', 'old/page': '1', script: '1' })
     mustPass(await send('site'))

@@ -5,6 +5,7 @@ import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryInfo } from '#src/agent/deliveries/orders/delivery-info.js'
 import { serve, UnrulyServer } from '#src/agent/transfer/sources/testing/unruly-server.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /** Bytes of disk that the store of an agent takes. */
@@ -41,7 +42,7 @@ test('a sender and a member', async (all) => {
   const cluster = await Cluster.open(all)
   const [sender, member] = (await cluster.startAll(['s', 'n1'])) as [Agent, Agent]
 
-  await all.test('a delivered file is the one copy on its machine, and a sent one on its own', async () => {
+  await all.test(variation('a delivered file is the one copy on its machine, and a sent one on its own'), async () => {
     const bytes = sampleBytes('one', 8 * MIB)
     const file = await cluster.file('app.bin', bytes)
     const sent = await sender.send(file, { selector: 'all', dest: 'app.bin' })
@@ -59,7 +60,7 @@ test('a sender and a member', async (all) => {
     await late.end('SIGTERM')
   })
 
-  await all.test('local changes to a delivered file survive restarts and further deliveries of the same bytes', async () => {
+  await all.test(variation('local changes to a delivered file survive restarts and further deliveries of the same bytes'), async () => {
     const file = await cluster.file('journal', Buffer.from('created 2026\n'))
     const deliver = async (dest: string): Promise<void> => {
       const delivery = await sender.send(file, { selector: 'name=n1', dest })
@@ -98,7 +99,7 @@ test('a sender and a member', async (all) => {
     }
   })
 
-  await all.test('a delivered file that was removed comes back, and each delivery counts its own bytes alone', async () => {
+  await all.test(variation('a delivered file that was removed comes back, and each delivery counts its own bytes alone'), async () => {
     const bytes = sampleBytes('removed', 2 * MIB)
     const file = await cluster.file('removed.bin', bytes)
     const deliver = async (dest: string): Promise<[received: number, sent: number]> => {
@@ -113,7 +114,7 @@ test('a sender and a member', async (all) => {
   })
 
   await all.test(
-    'a content that is being delivered is in use, and all receivers of a file that is edited meanwhile get the same version',
+    variation('a content that is being delivered is in use, and all receivers of a file that is edited meanwhile get the same version'),
     async () => {
       const before = sampleBytes('before', 3 * MIB)
       const file = await cluster.file('disk.img', before)
@@ -143,7 +144,7 @@ test('a sender and a member', async (all) => {
   )
 })
 
-test('a slow sender and a member', async (all) => {
+test(variation('a slow sender and a member'), async (all) => {
   const cluster = await Cluster.open(all)
   const [sender, member] = await cluster.slowPair('1MiB')
 

@@ -233,7 +233,7 @@ test('several sources', async (t) => {
     assert.ok(await stands(other))
   })
 
-  await t.test(variation('a watch follows a link among them, and members keep a source that goes missing'), async (inner) => {
+  await t.test('a watch follows a link among them, and members keep a source that goes missing', async (inner) => {
     const watch = sender.startCli('send', conf, jar, '--to', 'member', '--dest', 'watched/', '--watch', '--pause', '100ms')
     inner.after(() => watch.kill('SIGKILL'))
     const got = member.received('watched/app.jar')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
-import { variation, variationIf } from '#src/core/lib/testing/sampling.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { BareHosts, DIRECT_HOST } from '../testing/bare-hosts.ts'
 import { runCli, startCli, until } from '../testing/cluster.ts'
 
@@ -43,7 +43,7 @@ test('overlapping deploys', async (t) => {
       assert.equal(code, 3)
     })
 
-  await t.test(variation('that holds for a single file too'), async () => {
+  await t.test('that holds for a single file too', async () => {
     assert.equal((await overlap('file', path.join(one, 'index'), path.join(two, 'index'))).code, 3)
   })
 
@@ -60,16 +60,13 @@ test('overlapping deploys', async (t) => {
   })
 
   for (const way of ['direct', 'relay'])
-    await t.test(
-      variationIf(way === 'direct', `by the way ${way}, --ssh-clean and a hook hide no overlap and no dropped file, and nothing stays`),
-      async () => {
-        const [dest, flags] = [`clean-${way}`, ['--ssh-way', way, '--ssh-clean', '--then']]
-        const { code, stdout } = await overlap(dest, one, two, ...flags, 'true')
-        assert.deepEqual([code, /^web1: failed +deploy-overlapped/m.test(stdout)], [3, true], stdout)
-        const edited = await runCli('send', one, '--dest', dest, ...flags, `echo own | tee ${dest}/index >${dest}/old`, ...ssh)
-        assert.equal(edited.code, 0, edited.stdout)
-        assert.match((await runCli('send', one, '--dest', dest, ...flags, 'true', ...ssh)).stdout, /old-files-stay/)
-        if (way === 'relay') assert.deepEqual(readdirSync(hosts.at('web1', '.cache')), [])
-      },
-    )
+    await t.test(`by the way ${way}, --ssh-clean and a hook hide no overlap and no dropped file, and nothing stays`, async () => {
+      const [dest, flags] = [`clean-${way}`, ['--ssh-way', way, '--ssh-clean', '--then']]
+      const { code, stdout } = await overlap(dest, one, two, ...flags, 'true')
+      assert.deepEqual([code, /^web1: failed +deploy-overlapped/m.test(stdout)], [3, true], stdout)
+      const edited = await runCli('send', one, '--dest', dest, ...flags, `echo own | tee ${dest}/index >${dest}/old`, ...ssh)
+      assert.equal(edited.code, 0, edited.stdout)
+      assert.match((await runCli('send', one, '--dest', dest, ...flags, 'true', ...ssh)).stdout, /old-files-stay/)
+      if (way === 'relay') assert.deepEqual(readdirSync(hosts.at('web1', '.cache')), [])
+    })
 })

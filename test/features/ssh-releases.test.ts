@@ -4,6 +4,7 @@ import * as fs from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DestinationInfo } from '#src/agent/deliveries/orders/destinations/destination-info.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { BareHosts } from '../testing/bare-hosts.ts'
 import { startCli, until, type RunningCli } from '../testing/cluster.ts'
 
@@ -33,7 +34,7 @@ test('releases to two hosts', async (t) => {
     assert.deepEqual([(await first.result).code, (await second.result).code, versions().toSorted()], [0, 0, ['v1', 'v2']])
   })
 
-  await t.test('the list says that the host without the newest release differs', async () => {
+  await t.test(variation('the list says that the host without the newest release differs'), async () => {
     const { code, stdout } = await start(names, 'releases', 'app', '--json').result
     const { members = [] } = (JSON.parse(stdout) as { destinations: DestinationInfo[] }).destinations[0]!
     const expected = versions().map((version) => (version === 'v2' ? 'desired' : 'other'))

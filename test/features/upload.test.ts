@@ -8,6 +8,7 @@ import { connect, createServer, type AddressInfo, type Server } from 'node:net'
 import path from 'node:path'
 import test, { type TestContext } from 'node:test'
 import type { UploadedEvent } from '#src/cli/send/upload/path-upload.js'
+import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, KIB, MIB, nextAddress, runCli, sampleBytes, type Agent, type CliResult } from '../testing/cluster.ts'
 import { SecuredCluster } from '../testing/secured-directory.ts'
 
@@ -70,7 +71,7 @@ test('a machine without an agent sends its own files', async (t) => {
     assert.equal(await readFile(web1.received('app/other/current/version'), 'utf8'), '2')
   })
 
-  await t.test('a file keeps its mode, and arrives through cut connections and a killed agent', async () => {
+  await t.test(variation('a file keeps its mode, and arrives through cut connections and a killed agent'), async () => {
     const bytes = sampleBytes('tool', 4 * MIB)
     const source = await cluster.file('tool', bytes)
     await chmod(source, 0o750)
@@ -86,7 +87,7 @@ test('a machine without an agent sends its own files', async (t) => {
     assert.equal((await stat(web1.received('app/tool'))).mode & 0o777, 0o750)
   })
 
-  await t.test('an upload that is collected before its order is repeated', async () => {
+  await t.test(variation('an upload that is collected before its order is repeated'), async () => {
     const source = await cluster.file('collected', sampleBytes('collected', 100 * KIB))
     const known = new Set((await s1.contents()).map(({ id }) => id))
     const removed: string[] = []
@@ -125,13 +126,13 @@ test('a machine without an agent sends its own files', async (t) => {
     await assert.rejects(stat(web1.received('app/x')))
   })
 
-  await t.test('the agent that takes the upload gets the file too, if it is selected', async () => {
+  await t.test(variation('the agent that takes the upload gets the file too, if it is selected'), async () => {
     const source = await cluster.file('everywhere', sampleBytes('everywhere', KIB))
     uploadOf(await sendAt(web1.http, source, '--dest', 'app/everywhere', '--upload', '--json'))
     assert.deepEqual(await readFile(web1.received('app/everywhere')), await readFile(source))
   })
 
-  await t.test('--timeout ends an upload that does not get through', async () => {
+  await t.test(variation('--timeout ends an upload that does not get through'), async () => {
     const api = await relayTo(t, s1, (bytes) => bytes > 4 * KIB)
     const source = await cluster.file('stuck', sampleBytes('stuck', MIB))
     const { code, stdout } = await sendAt(api, source, '--dest', 'app/stuck', '--upload', '--json', '--timeout', '2s')

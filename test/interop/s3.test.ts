@@ -158,54 +158,51 @@ test('sources in S3', { skip }, async (t) => {
     minio.fault = undefined
   })
 
-  await t.test(
-    variation('archived objects are refused, or left out and named, unless they are restored or were delivered before'),
-    async () => {
-      await minio.put('private/cold/delivered', 'delivered')
-      assert.equal((await get(asker, { source: 's3://private/cold/', s3: access })).error, undefined)
-      for (const key of ['restored', 'deep/archived']) await minio.put(`private/cold/${key}`, key)
-      minio.fault = (passed, answer, response) => {
-        if (!passed.isListing) return !passed.path.endsWith('/restored') && refuse(403, 'InvalidObjectState')(passed, answer, response)
-        void buffer(answer).then((xml) => response.end(String(xml).replaceAll('STANDARD', 'GLACIER')))
-        return true
-      }
-      const output = newPath()
-      assert.equal((await get(asker, { source: 's3://private/cold/', s3: access, output })).error?.code, 'source-incomplete')
-      const refused = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all')
-      assert.match(refused.stderr, /deep\/archived was left out.*--exclude.*--allow source-incomplete/s)
-      assert.equal(refused.code, 1)
-      const excluded = await cli(
-        asker,
-        variables,
-        'send',
-        's3://private/cold/',
-        '--to',
-        'all',
-        '--dry-run',
-        '--exclude',
-        'archived',
-        '--exclude',
-        'delivered',
-      )
-      assert.equal(excluded.code, 0, excluded.stderr)
-      const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output, allow: ['source-incomplete'] })
-      assert.deepEqual(await filesIn(output), { delivered: 'delivered', restored: 'restored' })
-      assert.deepEqual(result?.warnings, ['s3://private/cold/deep/archived was left out: it is archived, and has to be restored first.'])
-      await mkdir(other.received('cold/deep'), { recursive: true })
-      await writeFile(other.received('cold/deep/archived'), 'kept')
-      const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--allow', 'source-incomplete')
-      assert.equal(sent.code, 0, sent.stderr)
-      assert.deepEqual(await filesIn(other.received('cold')), { 'deep/archived': 'kept', delivered: 'delivered', restored: 'restored' })
-      const included = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--include', 'archived')
-      assert.match(included.stderr, /deep\/archived is archived/)
-      assert.equal(await readFile(other.received('cold/deep/archived'), 'utf8'), 'kept')
-      for (const source of ['s3://private/cold/deep/', 's3://private/cold/deep/archived'])
-        assert.equal((await get(asker, { source, s3: access })).error?.code, 'object-archived')
-      await minio.put('private/cold/.polycastignore', '/uploads/')
-      assert.match((await get(asker, { source: 's3://private/cold/', s3: access })).error?.message ?? '', /\.polycastignore is archived/)
-      minio.fault = undefined
-    },
-  )
+  await t.test('archived objects are refused, or left out and named, unless they are restored or were delivered before', async () => {
+    await minio.put('private/cold/delivered', 'delivered')
+    assert.equal((await get(asker, { source: 's3://private/cold/', s3: access })).error, undefined)
+    for (const key of ['restored', 'deep/archived']) await minio.put(`private/cold/${key}`, key)
+    minio.fault = (passed, answer, response) => {
+      if (!passed.isListing) return !passed.path.endsWith('/restored') && refuse(403, 'InvalidObjectState')(passed, answer, response)
+      void buffer(answer).then((xml) => response.end(String(xml).replaceAll('STANDARD', 'GLACIER')))
+      return true
+    }
+    const output = newPath()
+    assert.equal((await get(asker, { source: 's3://private/cold/', s3: access, output })).error?.code, 'source-incomplete')
+    const refused = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all')
+    assert.match(refused.stderr, /deep\/archived was left out.*--exclude.*--allow source-incomplete/s)
+    assert.equal(refused.code, 1)
+    const excluded = await cli(
+      asker,
+      variables,
+      'send',
+      's3://private/cold/',
+      '--to',
+      'all',
+      '--dry-run',
+      '--exclude',
+      'archived',
+      '--exclude',
+      'delivered',
+    )
+    assert.equal(excluded.code, 0, excluded.stderr)
+    const { result } = await get(asker, { source: 's3://private/cold/', s3: access, output, allow: ['source-incomplete'] })
+    assert.deepEqual(await filesIn(output), { delivered: 'delivered', restored: 'restored' })
+    assert.deepEqual(result?.warnings, ['s3://private/cold/deep/archived was left out: it is archived, and has to be restored first.'])
+    await mkdir(other.received('cold/deep'), { recursive: true })
+    await writeFile(other.received('cold/deep/archived'), 'kept')
+    const sent = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--allow', 'source-incomplete')
+    assert.equal(sent.code, 0, sent.stderr)
+    assert.deepEqual(await filesIn(other.received('cold')), { 'deep/archived': 'kept', delivered: 'delivered', restored: 'restored' })
+    const included = await cli(asker, variables, 'send', 's3://private/cold/', '--to', 'all', '--delete', '--include', 'archived')
+    assert.match(included.stderr, /deep\/archived is archived/)
+    assert.equal(await readFile(other.received('cold/deep/archived'), 'utf8'), 'kept')
+    for (const source of ['s3://private/cold/deep/', 's3://private/cold/deep/archived'])
+      assert.equal((await get(asker, { source, s3: access })).error?.code, 'object-archived')
+    await minio.put('private/cold/.polycastignore', '/uploads/')
+    assert.match((await get(asker, { source: 's3://private/cold/', s3: access })).error?.message ?? '', /\.polycastignore is archived/)
+    minio.fault = undefined
+  })
 
   await t.test(variation('each fault is named'), async () => {
     const faults: [source: string, s3: S3Access, words: RegExp][] = [

@@ -202,7 +202,7 @@ test('four agents and their streams', needs('ffmpeg'), async (all) => {
   })
 })
 
-test(variation('encoders and players give their tokens in the URL or by Basic login'), needs('ffmpeg'), async (t) => {
+test('encoders and players give their tokens in the URL or by Basic login', needs('ffmpeg'), async (t) => {
   const cluster = await Cluster.open(t)
   const a = await cluster.start('a', {
     dataDirectory: await new SecuredCluster(cluster).directory('a', 'seed'),

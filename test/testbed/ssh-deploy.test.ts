@@ -56,7 +56,7 @@ test('three hosts: sudo without a password, sudo with one, and a login by passwo
     assert.match(screen, /2 of 2 members have/)
   })
 
-  await t.test(variation('a check that does not name the new file is refused, and so is a second one'), async () => {
+  await t.test('a check that does not name the new file is refused, and so is a second one', async () => {
     for (const checks of [['visudo -c '], ['cat $POLYCAST_PATH', 'ls $POLYCAST_PATH']]) {
       const { code, stderr } = await hosts.polycast('send', 'app.conf', '--ssh', 'web1', ...checks.map((check) => `--check=${check}`))
       assert.deepEqual([code, /must name the new file|takes one value/.test(stderr)], [2, true], stderr)

@@ -6,24 +6,16 @@
 /** For a file of CI, the files that vary its subject. The paths are below test/, without `.test.ts`. */
 export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
   'smoke/deliver': ['features/uneven', 'features/costs', 'features/long-use', 'faults/rest'],
-  'storm/storm': [
-    'faults/shared-disk',
-    'faults/arriving-directory',
-    'faults/damaged-store',
-    'features/ownership',
-    'features/upload',
-    'testbed/partition',
-  ],
-  'storm/like-rsync/like-rsync': ['features/choosing', 'storm/like-rsync/send-checks'],
+  'storm/storm': ['faults/shared-disk', 'faults/arriving-directory', 'testbed/partition'],
+  'storm/like-rsync/like-rsync': ['storm/like-rsync/send-checks'],
   'storm/ssh/ssh-storm': ['features/ssh-one-meaning', 'features/ssh-scripts', 'features/ssh-flags', 'testbed/ssh-ways'],
-  'features/image-send': ['faults/sent-images', 'interop/image-archives', 'interop/image-send-engines', 'testbed/ssh-images'],
+  'features/image-send': ['faults/sent-images', 'interop/image-archives', 'testbed/ssh-images'],
   'features/images': ['faults/blobs', 'features/rebuilt-layers'],
   'features/outbound': ['features/outbound-up', 'testbed/outbound'],
   'features/rates': ['testbed/link-rates', 'testbed/sharing'],
   'features/releases': ['features/fleet', 'interop/releases-etcd'],
   'features/sources': ['faults/given-up', 'faults/lost-owner', 'interop/ranges'],
   'features/topics': ['testbed/live'],
-  'faults/backup': ['faults/data-directory'],
   'faults/event-outcomes': ['faults/large-events', 'testbed/event-multicast'],
   'faults/gossip': ['faults/rejoin', 'testbed/gossip'],
   'faults/hostile': ['testbed/memory-limit'],
@@ -34,7 +26,7 @@ export const VARIED_BY: Readonly<Record<string, readonly string[]>> = {
   'interop/serf-wire': ['interop/serf-mixed', 'interop/serf-members', 'testbed/serf'],
   'install/npm-tarball': ['install/npm'],
   'testbed/multicast': ['testbed/multicast-hostile', 'testbed/multicast-networks', 'testbed/interfaces', 'testbed/reach'],
-  'testbed/ssh': ['features/ssh-releases', 'testbed/ssh-bench'],
+  'testbed/ssh': ['testbed/ssh-bench'],
   'testbed/readme': ['testbed/manual', 'testbed/ssh-up', 'install/ssh-service', 'testbed/group'],
 }
 
