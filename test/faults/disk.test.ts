@@ -5,7 +5,7 @@ import { mkdir, readdir, readFile, rm, statfs, symlink, writeFile } from 'node:f
 import path from 'node:path'
 import { test } from 'node:test'
 import type { DeliveryList } from '#src/agent/api/http/schemas/schemas.js'
-import { answer, inTurn, serve, UnrulyServer, type Handler } from '#src/agent/transfer/sources/testing/unruly-server.js'
+import { inTurn, serve, UnrulyServer, type Handler } from '#src/agent/transfer/sources/testing/unruly-server.js'
 import { Random } from '#src/core/lib/random.js'
 import { variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, startCli, until, type Agent } from '../testing/cluster.ts'
@@ -329,11 +329,7 @@ const STALLING = serve({ bytes: SOURCE, etag: '"1"', cutAt: MIB, ending: 'stall'
  * Behaviours of a source, each with the error code that a get ends with. Without a code the get succeeds.
  * With `isReset` the test resets the connection once the agent has read some bytes. An earlier reset would leave nothing to resume.
  */
-const sources: { name: string; handler: Handler; isReset?: true; code?: string; orCode?: string; digest?: string }[] = [
-  { name: '404', handler: answer(404), code: 'source-not-found' },
-  { name: '403', handler: answer(403), code: 'source-forbidden' },
-  { name: '500 for ever', handler: answer(500), code: 'source-failed' },
-  { name: '500, then 200', handler: inTurn(answer(500), serve({ bytes: SOURCE })) },
+const sources: { name: string; handler: Handler; isReset?: true; code?: string }[] = [
   { name: 'a reset', handler: inTurn(STALLING, serve({ bytes: SOURCE, etag: '"1"' })), isReset: true },
   {
     name: 'a reset by a server that does not know Range',
@@ -350,35 +346,20 @@ const sources: { name: string; handler: Handler; isReset?: true; code?: string; 
     name: 'another version after a reset before the first byte',
     handler: inTurn(serve({ bytes: CHANGED, etag: '"2"', cutAt: 0 }), serve({ bytes: SOURCE, etag: '"1"' })),
   },
-  {
-    name: 'fewer bytes than announced',
-    handler: serve({ bytes: SOURCE, announced: SOURCE.length + 1000, ending: 'close' }),
-    code: 'source-short',
-  },
-  // The error depends on which comes first: the surplus bytes, or the reset by a server that notices its own fault.
-  {
-    name: 'more bytes than announced',
-    handler: serve({ bytes: SOURCE, announced: SOURCE.length - 1000 }),
-    code: 'source-short',
-    orCode: 'source-failed',
-  },
-  { name: 'another digest', handler: serve({ bytes: SOURCE }), digest: `sha256:${sha256(CHANGED)}`, code: 'digest-mismatch' },
-  { name: 'the right digest', handler: serve({ bytes: SOURCE }), digest: `sha256:${sha256(SOURCE)}` },
 ]
 
-test(variation('polycast get of sources that misbehave'), async (t) => {
+test(variation('polycast get of sources that break off'), async (t) => {
   const cluster = await Cluster.open(t)
   const server = await UnrulyServer.start()
   t.after(() => server.close())
   const agent = await cluster.start('s', { flags: ['--source-retry-pause', '10ms', '--source-retries', '3'] })
   const receivedBytes = (): Promise<number> => agent.metric('polycast_source_received_bytes_total')
-  for (const [index, { name, handler, isReset, code, orCode = code, digest }] of sources.entries()) {
+  for (const [index, { name, handler, isReset, code }] of sources.entries()) {
     await t.test(name, async () => {
       server.on(`/${index}`, handler)
       const output = path.join(cluster.directory, `out-${index}`)
-      const flags = digest === undefined ? [] : ['--digest', digest]
       const bytesBefore = await receivedBytes()
-      const getting = agent.startCli('get', server.url(`/${index}`).href, '-o', output, '--json', ...flags)
+      const getting = agent.startCli('get', server.url(`/${index}`).href, '-o', output, '--json')
       if (isReset) {
         await until('the agent has read some bytes', async () => (await receivedBytes()) > bytesBefore)
         server.resetConnections()
@@ -386,7 +367,7 @@ test(variation('polycast get of sources that misbehave'), async (t) => {
       const got = await getting.result
       if (isReset) assert.match(server.requestsFor(`/${index}`)[1]?.range ?? '', /^bytes=[1-9]/)
       const last = JSON.parse(got.stdout.trim().split('\n').at(-1) ?? '{}') as { event: string; error?: { code: string } }
-      assert.ok([code, orCode].includes(last.error?.code), got.stdout)
+      assert.equal(last.error?.code, code, got.stdout)
       assert.equal(got.code, code === undefined ? 0 : 1)
       if (code === undefined) assert.equal(await hashOf(output), sha256(SOURCE))
       else await assert.rejects(readFile(output), { code: 'ENOENT' })

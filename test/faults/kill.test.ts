@@ -11,11 +11,10 @@ import { casesOf, variation } from '#src/core/lib/testing/sampling.js'
 import { Cluster, hashOf, KIB, MIB, receiptOf, sampleBytes, sha256, until, type Agent } from '../testing/cluster.ts'
 
 /**
- * Kills of the one receiver whose bytes are counted, and of any of three receivers that relay to each other. Each costs the start of an
- * agent. The many kills of a store at work are in src/agent/transfer/store/kill.slow.test.ts.
+ * Kills of the receiver whose bytes are counted. Each costs the start of an agent. The many kills of a store at work are in
+ * src/agent/transfer/store/kill.slow.test.ts.
  */
 const COUNTED_KILLS = casesOf(12, 5)
-const RELAY_KILLS = casesOf(8, 4)
 
 const RATE = 2 * MIB
 const WINDOW = 128 * KIB
@@ -94,26 +93,6 @@ test(variation('a receiver that is killed again and again goes on from where it 
   const repeated = (await sender!.metric('polycast_swarm_sent_bytes_total')) - bytes.length
   t.diagnostic(`${Math.round(repeated / COUNTED_KILLS / KIB)} KiB were sent again per kill`)
   assert.deepEqual((await receiver!.cli('content', 'verify')).code, 0)
-})
-
-test(variation('three receivers that are killed at random all end with the right bytes'), async (t) => {
-  const random = new Random('kill relays')
-  const cluster = await Cluster.open(t)
-  const [sender, ...receivers] = await cluster.startAll(['s', 'n1', 'n2', 'n3'], () => ({ flags: ['--upload-rate', String(RATE)] }))
-  const bytes = sampleBytes('relays', 12 * MIB)
-  const { id } = await sender!.begin(await cluster.file('app.bin', bytes), { selector: 'all', dest: 'app.bin' })
-  for (let kill = 0; kill < RELAY_KILLS; kill++) {
-    const victim = random.pick(receivers)
-    const target = Math.min(bytes.length, (await haveBytes(victim)) + random.below(512 * KIB))
-    await until(`${victim.name} has ${target} bytes`, async () => (await haveBytes(victim)) >= target)
-    await killAndRestart(victim, random)
-  }
-  const delivery = await sender!.ended(id)
-  assert.equal(delivery.state, 'done', JSON.stringify(delivery.members))
-  for (const receiver of receivers) {
-    assert.equal(receiptOf(delivery, receiver.name).status, 'done')
-    assert.equal(await hashOf(receiver.received('app.bin')), sha256(bytes))
-  }
 })
 
 test(

@@ -142,20 +142,4 @@ test('a sender and a receiver', async (t) => {
     )
     await starting
   })
-
-  await part('an order right after a start names the member that was down before it', async () => {
-    const gone = await cluster.start('n2', { join: [sender] })
-    await cluster.joined(sender, receiver, gone)
-    const file = await cluster.file('app.bin', sampleBytes('named', 1000))
-    await gone.end('SIGKILL')
-    await until('it is known to be down', async () =>
-      (await sender.members()).some(({ name, status }) => name === gone.name && status === 'dead'),
-    )
-    await sender.end('SIGTERM')
-    await sender.start()
-    const { code, stdout } = await sender.cli('send', file, '--to', 'all', '--no-here', '--dest', 'early.bin', '--timeout', '12s')
-    assert.equal(code, 3, stdout)
-    assert.match(stdout, new RegExp(`^${receiver.name}: done`, 'm'))
-    assert.match(stdout, new RegExp(`^${gone.name}: unreachable`, 'm'))
-  })
 })

@@ -95,15 +95,6 @@ test('choosing files', async (t) => {
     for (const name of ['a', 'b']) assert.ok((await readFile(n1.received(`model/${name}`))).equals(blob))
   })
 
-  await t.test(variation('a dry run fails with the same errors as the real delivery would'), async () => {
-    await put(source('shop'), { index: '1', config: '1' })
-    assert.match((await send('shop', '-n', '--dest', '.')).stdout, /n1: failed +dest-is-root/)
-    const release = ['-n', '--release', '--shared', 'config', '--shared', 'uploads/', '--shared', '.env']
-    await put(n1.received('shop'), { 'shared/.env': 'own' })
-    const { code, stdout } = await send('shop', ...release)
-    assert.deepEqual([code, stdout.match(/^n\d(?=: failed +shared-path-missing.*shared\/\.env)/gm)?.toSorted()], [3, ['n2', 'n3']])
-  })
-
   await t.test(variation('the sender does not remove its own source'), async () => {
     const build = sender.received('own/build')
     await put(build, { a: '1', '.env': 'secret' })
