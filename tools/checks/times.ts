@@ -61,7 +61,9 @@ const ESTIMATES: Readonly<Record<string, number>> = {
   'test/testbed/readme': 50,
   'test/testbed/secured': 50,
   'test/testbed/doctor': 50,
+  'test/interop/image-send-engines': 50,
   'test/install/npm-tarball': 40,
+  'test/features/ssh-releases': 40,
   // The release tier.
   'test/kubernetes/chart (whole)': 900,
   'test/storm/ssh/ssh-storm (whole)': 800,
