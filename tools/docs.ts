@@ -141,7 +141,7 @@ async function sendFlagsPage(): Promise<string> {
 
 function effectText(effect: FlagEffect | DirectEffect): string {
   if (effect.kind === 'works') return effect.how ?? 'yes'
-  const values = 'values' in effect ? `${effect.values.map((value) => `\`${value}\``).join(' or ')} ` : ''
+  const values = 'values' in effect && effect.values ? `${effect.values.map((value) => `\`${value}\``).join(' or ')} ` : ''
   const words = { refused: 'refused', relays: 'needs the relayed way', prefers: 'prefers the relayed way' }
   return `${values}${words[effect.kind]}: ${effect.reason.replaceAll(/--[a-z-]+/g, '`$&`')}`
 }

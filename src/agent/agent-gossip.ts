@@ -107,8 +107,8 @@ function placeOf(member: Member): MemberPlace {
   return {
     name,
     address: swarmAddressOf(member),
-    ...(tags['zone'] !== undefined && { zone: tags['zone'] }),
-    ...(outbound && { outbound: { seed: outbound.seed, site: outbound.site, lanAddress, isLive: isLive(member) } }),
+    zone: tags['zone'],
+    outbound: outbound && { seed: outbound.seed, site: outbound.site, lanAddress, isLive: isLive(member) },
   }
 }
 

@@ -61,7 +61,7 @@ export class AgentServers {
     }
     const guards = {
       access: access?.api ?? new ApiAccess(context.config.dataDirectory, undefined, Date.now),
-      ...(access && !isLoopback(httpBind) && { context: access.context }),
+      context: access && !isLoopback(httpBind) ? access.context : undefined,
     }
     this.#api = await listen('HTTP API', { host: httpBind, port: httpPort, isTemporary: context.temporary !== undefined, ...guards })
     const monitoring = parseListenAddress(metricsBind)

@@ -81,7 +81,7 @@ export async function checkEngines(machine: Machine, order: CheckOrder): Promise
       config: engine.config,
       mirror: mirror.address,
       registries,
-      ...(action && { action }),
+      action,
       ...changes,
     }
     checked.push({ engine, verdict, mirror })

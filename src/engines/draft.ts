@@ -31,7 +31,7 @@ export interface Change {
   readonly to: Buffer | undefined
   readonly former: Former
   /** Set if the file is the agent's and not an engine's. */
-  readonly handed?: Handed | undefined
+  readonly handed?: Handed
 }
 
 export class Draft {

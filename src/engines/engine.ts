@@ -53,9 +53,9 @@ export interface Access {
   /** The client's program, with the words that always follow it: `k3s ctr`. */
   readonly client: readonly [string, ...string[]]
   /** The daemon's socket, if the client has to be told of it. */
-  readonly socket?: string | undefined
+  readonly socket?: string
   /** Set for a containerd that serves Kubernetes. The snapshotter is that of its CRI plugin, unless it is the default. */
-  readonly kubernetes?: { readonly snapshotter: string | undefined } | undefined
+  readonly kubernetes?: { readonly snapshotter: string | undefined }
 }
 
 /** The facts about an engine's installation. */
@@ -63,8 +63,8 @@ export interface Installation {
   readonly machine: Machine
   /** The file that it reads first. */
   readonly config: string
-  readonly version?: readonly number[] | undefined
-  readonly running?: Process | undefined
+  readonly version?: readonly number[]
+  readonly running?: Process
 }
 
 /** An engine that was found on a machine. */

@@ -62,7 +62,7 @@ test('Talos, k0s and MicroK8s get their entries in files that they do not write 
   ]
   for (const { config, files, written } of kinds) {
     const processes = { ...processFiles(7, ['containerd', '--root', '/system']), ...processFiles(8, ['containerd', '--config', config]) }
-    const report = await SampleMachine.with(context, {}, { ...files, ...processes }).setUp()
+    const report = await SampleMachine.with(context, {}, { ...files, ...processes } as Record<string, string>).setUp()
     assert.deepEqual(
       report.files
         .map(({ path }) => path)

@@ -118,7 +118,7 @@ async function run(machine: Machine, store: Store, order: SetupOrder): Promise<S
       notes: plans.get(engine)?.notes ?? [],
       leftOut: plans.get(engine)?.record.leftOut ?? {},
       byDigestOnly: plans.get(engine)?.byDigestOnly ?? [],
-      ...(action === undefined ? {} : { action }),
+      action,
     })
   }
   return { isDryRun: order.isDryRun, engines, files: changes.map(reportOf), left: draft.lost(), record: store.recordPath }
@@ -162,10 +162,10 @@ async function intentsOf(machine: Machine, before: SetupRecord, order: SetupOrde
     const wish: EngineRecord = {
       name,
       mirror: address,
-      ...(isMirrorNamed && { isMirrorNamed }),
-      ...(users.length > 0 && { users }),
+      isMirrorNamed: isMirrorNamed || undefined,
+      users: users.length > 0 ? users : undefined,
       registries: [...new Set([...(known?.registries ?? []), ...registries])].toSorted(),
-      ...(config === undefined ? {} : { config }),
+      config,
     }
     intents.push({ engine, isMeant, wish: isMeant ? (order.isUndo ? undefined : wish) : known })
   }

@@ -33,21 +33,21 @@ export interface DeliveredEntry extends GivenMode {
   /** `entered` is the machine's own link to a directory, with delivered files behind it. */
   readonly kind: 'file' | 'directory' | 'symlink' | 'entered'
   /** For a file: its stamp after the delivery. */
-  readonly stamp?: Stamp | undefined
+  readonly stamp?: Stamp
   /** For a file: the `OutputSource.rangeId` of its bytes. */
-  readonly rangeId?: string | undefined
+  readonly rangeId?: string
   /** For a file: its stamp is in the list of `DeliveredRecords.doubt`. It then has no `rangeId`, so an output compares its bytes. */
-  readonly isDoubted?: boolean | undefined
+  readonly isDoubted?: boolean
   /** For a file: the checksum of its bytes (file-bytes.ts), if the output has seen them. */
-  readonly checksum?: number | undefined
+  readonly checksum?: number
   /** For a file that came the direct way of `--ssh`: the start of a hash that the host's own tools can compute. */
-  readonly hash?: string | undefined
+  readonly hash?: string
   /** For a symbolic link: its target. */
-  readonly target?: string | undefined
+  readonly target?: string
   /** The change that the output was about to make: write the entry, replace one that was changed locally, or remove it. */
-  readonly mark?: Mark | undefined
+  readonly mark?: Mark
   /** Another source than the record's has written it, and the orders since then have excluded or spared it. */
-  readonly isForeign?: boolean | undefined
+  readonly isForeign?: boolean
 }
 
 export type Mark = 'written' | 'changed' | 'removed'
@@ -60,17 +60,17 @@ interface RecordHead {
   /** The output that wrote this record had begun and not yet finished. */
   readonly isBegun: boolean
   /** With `isBegun`: it lacks the files of earlier deliveries, because their record was damaged or is another user's. */
-  readonly isPartial?: true | undefined
+  readonly isPartial?: true
   /** When it was written, milliseconds since 1970. */
   readonly at: number
   /** The mark of all lines, which then have none of their own. */
-  readonly mark?: Mark | undefined
+  readonly mark?: Mark
   /** Each name at the top stands for a delivery of its own (phases/related-records.ts). */
-  readonly hasSeveralSources?: true | undefined
+  readonly hasSeveralSources?: true
   /** See hazards/source-lineage.ts. 0.6.0 ignores it, and writes none. */
-  readonly sourceIds?: SourceIds | undefined
+  readonly sourceIds?: SourceIds
   /** The mount point of the destination's file system, unless that is the root. */
-  readonly mount?: string | undefined
+  readonly mount?: string
 }
 
 type FirstLine = RecordHead & { readonly dest: string; readonly count: number; readonly sum?: number }
@@ -305,8 +305,8 @@ export class OpenRecord {
 
   constructor(bytes: RecordBytes, first: FirstLine, start: number, doubted: ReadonlySet<string>) {
     const { content, isBegun, isPartial, at, mark, hasSeveralSources, sourceIds, mount } = first
-    const origin = { ...(hasSeveralSources && { hasSeveralSources }), ...(Array.isArray(sourceIds) && { sourceIds }) }
-    this.head = { content, isBegun, ...(isPartial && { isPartial }), at, mark, ...origin, ...(mount !== undefined && { mount }) }
+    const origin = { hasSeveralSources, sourceIds: Array.isArray(sourceIds) ? sourceIds : undefined }
+    this.head = { content, isBegun, isPartial, at, mark, ...origin, mount }
     this.#bytes = bytes
     this.#first = first
     this.#start = start
@@ -487,7 +487,7 @@ function parseLine(line: string, start: number, end: number): RecordLine | undef
       kind,
       mode: row[2],
       mark: row[3] === 'foreign' ? undefined : (row[3] ?? undefined),
-      ...(row[3] === 'foreign' && { isForeign: true }),
+      isForeign: row[3] === 'foreign' ? true : undefined,
       stamp,
       rangeId,
       checksum,

@@ -275,7 +275,7 @@ test('an empty source removes the delivered files, unless that would exceed maxD
   const { site, deliver } = makeBed(context)
   await deliver({ 'assets/logo': 'v1' })
   for (const placing of [{}, { delete: true }, { replace: true }])
-    for (const source of [{}, { assets: 'a file' }])
+    for (const source of [{}, { assets: 'a file' }] as Record<string, string>[])
       await assert.rejects(deliver(source, { placing: { ...placing, maxDelete: '0' } }), { message: 'too-many-removals' })
   assert.deepEqual(listed(site), { 'assets/': '', 'assets/logo': 'v1' })
   assert.equal((await deliver({})).files.removed, 1)

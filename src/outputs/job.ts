@@ -81,7 +81,7 @@ export interface Job {
   /** See `OutputRequest.keepsNoList`. */
   readonly keepsNoList: boolean
   /** See `OutputRequest.rescueRoots`. */
-  readonly rescueRoots?: readonly string[] | undefined
+  readonly rescueRoots?: readonly string[]
   /** For `PlacedFiles.warnings`. */
   readonly warnings: string[]
 }

@@ -66,7 +66,7 @@ export class RemovedFiles extends PathTally {
   }
 
   /** Those at or below a name at the top, or with '' all of them. */
-  below(top: string): { readonly count: number; readonly first?: string | undefined } {
+  below(top: string): { readonly count: number; readonly first?: string } {
     return top === '' ? { count: this.count, first: this.#tops.values().next().value?.first } : (this.#tops.get(top) ?? { count: 0 })
   }
 }

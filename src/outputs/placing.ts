@@ -92,7 +92,7 @@ export interface OutputRequest {
 export interface LockOwner {
   readonly name: string
   /** The name that a waiting writer is told, if it is not the member's. */
-  readonly shownName?: string | undefined
+  readonly shownName?: string
   /** Sixteen hex digits. No two running agents have the same, and a restart keeps them. */
   readonly id: string
 }

@@ -9,9 +9,9 @@ export type SourceModes = Pick<Placing, 'hasNoModes' | 'isPrivate'>
 /** The fields of a send or a get that name its source. */
 export interface SourceAccess {
   readonly source: string
-  readonly headers?: Readonly<Record<string, string>> | undefined
-  readonly s3?: { readonly anonymous?: boolean | undefined } | undefined
-  readonly hub?: { readonly token?: string | undefined } | undefined
+  readonly headers?: Readonly<Record<string, string>>
+  readonly s3?: { readonly anonymous?: boolean | undefined }
+  readonly hub?: { readonly token?: string | undefined }
 }
 
 /** These headers only choose the form of the answer. Any other may hold a token. */

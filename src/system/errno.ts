@@ -33,7 +33,7 @@ export function fromErrno(thrown: unknown, context: ErrnoContext): PolycastError
       return fail('dest-not-writable', { path: context.path, reason: reason + mountNote(context.path) }, error)
     case 'data-dir':
       if (errno === 'ENOSPC' || errno === 'EDQUOT') return diskFull(errno, context.path, error)
-      return fail('data-dir-unusable', { path: context.path, reason, ...(isDiskFault(errno) && { variant: 'disk' }) }, error)
+      return fail('data-dir-unusable', { path: context.path, reason, variant: isDiskFault(errno) ? 'disk' : undefined }, error)
     case 'listen':
       if (errno === 'EADDRINUSE') return fail('address-in-use', { address: context.address, purpose: context.purpose }, error)
       return fail('address-unusable', { address: context.address, purpose: context.purpose, reason }, error)

@@ -2,6 +2,7 @@
  * The error of a failed operation: `PolycastError`, made by `fail` from a row of error-table.ts, and its form in the API and between nodes.
  * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
  */
+import { defined } from '../core/lib/optional-fields.ts'
 import { escaped } from '../core/lib/escaped-text.ts'
 import { firstFailure, isRecord } from '../core/lib/unknown-values.ts'
 import { formatBytes, formatDuration } from '../core/lib/quantities.ts'
@@ -60,7 +61,7 @@ export function diskFull(errno: 'ENOSPC' | 'EDQUOT', path: string, cause: unknow
 
 /** `errno` is EMFILE for the limit of this process, and ENFILE for that of the machine. */
 export function tooManyOpenFiles(errno: string, path: string, cause: unknown): PolycastError {
-  return fail('too-many-open-files', { reason: errno, path, ...(errno === 'ENFILE' && { variant: 'machine' }) }, cause)
+  return fail('too-many-open-files', { reason: errno, path, variant: errno === 'ENFILE' ? 'machine' : undefined }, cause)
 }
 
 /** The output of a program as the param `lines`. It begins on a line of its own, and the message adds its last full stop. */
@@ -70,7 +71,7 @@ export function asLines(output: string): string {
 
 /** Makes (doesn't throw) the error of `code`: `throw fail('no-space', { path }, cause)`. */
 export function fail<Code extends ErrorCode>(code: Code, params: ErrorParams<Code>, cause?: unknown): PolycastError {
-  return new PolycastError(code, params, cause)
+  return new PolycastError(code, defined(params), cause)
 }
 
 /** The sentence of an error that names a damaged copy, if it has one. */

@@ -26,7 +26,7 @@ export interface ScriptRun {
   /** The whole environment. */
   readonly environment: Readonly<Record<string, string | undefined>>
   /** The working directory; by default the agent's. */
-  readonly directory?: string | undefined
+  readonly directory?: string
   /** The command's standard input. */
   readonly input: Uint8Array
   /** 0 is no limit. */
@@ -36,7 +36,7 @@ export interface ScriptRun {
   /** Called when the shell has ended, if the run may still wait for output. */
   readonly onShellEnd?: () => void
   /** Gets all output as it comes. */
-  readonly onOutput?: ((bytes: Uint8Array) => void) | undefined
+  readonly onOutput?: (bytes: Uint8Array) => void
   /** Stops the command early. */
   readonly signal: AbortSignal
 }
@@ -125,8 +125,8 @@ export function runScript(run: ScriptRun): Promise<ScriptEnd> {
         output: tail.bytes(),
         isCut: tail.isCut,
         reason: ended === undefined ? (failure ?? '') : REASONS[ended],
-        ...(code === null || ended !== undefined ? {} : { exitCode: code }),
-        ...(killedBy === null ? {} : { killedBy }),
+        exitCode: code === null || ended !== undefined ? undefined : code,
+        killedBy: killedBy === null ? undefined : killedBy,
         complaint: complaint.toString('utf8'),
       })
     }

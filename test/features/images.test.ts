@@ -96,7 +96,7 @@ async function bringPrivateImage({ cluster, registry, agents }: Mirrors): Promis
   await get(second!, '/v2/other/app/manifests/v1', { authorization: ofBob })
   for (const target of ['manifests/v1', `manifests/${image.digest}`, `blobs/${digestOf(layers[0]!)}`]) {
     await get(second!, `/v2/private/app/${target}`, { authorization: ofAlice })
-    for (const headers of [{}, { authorization: 'Bearer wrong' }, { authorization: ofBob }])
+    for (const headers of [{}, { authorization: 'Bearer wrong' }, { authorization: ofBob }] as Record<string, string>[])
       assert.equal((await askMirror(second!, `/v2/private/app/${target}`, headers)).status, 401, target)
     if (target !== 'manifests/v1') assert.equal((await askMirror(second!, `/v2/other/app/${target}`, { authorization: ofBob })).status, 404)
   }

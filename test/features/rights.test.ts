@@ -41,10 +41,10 @@ const ENDLESS = ['GET /v1/events', 'GET /v1/deliveries/{id}/events', 'GET /v1/to
 const ORDERING = ['delivery.place', 'delivery.roll', 'delivery.guard', 'delivery.offer', 'images.bring']
 
 interface Asking {
-  readonly token?: string | undefined
+  readonly token?: string
   readonly method?: string
-  readonly body?: string | undefined
-  readonly type?: string | undefined
+  readonly body?: string
+  readonly type?: string
   readonly isEndless?: boolean
 }
 

@@ -76,7 +76,10 @@ test('the dashboard', async (all) => {
     assert.equal((await ask(a.http, '/', { 'accept-encoding': 'gzip;q=0' })).headers['content-encoding'], undefined)
     assert.equal((await ask(a.http, '/dashboard/..%2Fmodel%2Fboard-view.js')).statusCode, 404)
     for (const path of ['/', '/v1/board'])
-      for (const headers of [{ host: 'other.test' }, { origin: 'http://other.test' }, { 'sec-fetch-site': 'cross-site' }])
+      for (const headers of [{ host: 'other.test' }, { origin: 'http://other.test' }, { 'sec-fetch-site': 'cross-site' }] as Record<
+        string,
+        string
+      >[])
         assert.equal((await ask(a.http, path, headers)).statusCode, 403)
   })
 

@@ -357,10 +357,7 @@ function cli(agent: Agent, env: Record<string, string>, ...args: string[]): Prom
   return watchCli(spawn(process.execPath, [MAIN, ...args, '--api', agent.http], { ...options, stdio: ['ignore', 'pipe', 'pipe'] })).result
 }
 
-async function get(
-  agent: Agent,
-  order: { source: string; s3?: S3Access | undefined; output?: string; allow?: string[] },
-): Promise<GetInfo> {
+async function get(agent: Agent, order: { source: string; s3?: S3Access; output?: string; allow?: string[] }): Promise<GetInfo> {
   const answer = await agent.api<GetInfo | { get: GetInfo; error: ErrorBody }>('POST', '/v1/gets?reply=end', order)
   return 'get' in answer ? answer.get : answer
 }

@@ -114,7 +114,7 @@ export interface Order extends Span {
   /** It is a release with a shared path, which later releases have to share too. */
   readonly isSharing?: boolean
   /** The scene has given it a cause to be refused with this code. */
-  readonly mistake?: ErrorCode | undefined
+  readonly mistake?: ErrorCode
   /** The agent has made its own copy of the source when it accepts the order. */
   readonly isCopied?: boolean
   readonly isRolling?: boolean
@@ -146,20 +146,20 @@ export interface Outcome {
   /** When the storm heard of it. */
   readonly at: number
   /** Left out if the member is done. */
-  readonly error?: Failure | undefined
-  readonly multicastBytes?: number | undefined
+  readonly error?: Failure
+  readonly multicastBytes?: number
   /** The storm has seen the files at the destination, and no agent has reported them. They may not be synced yet. */
   readonly isOnlySeen?: true
 }
 
 export interface Result {
-  readonly error?: Failure | undefined
-  readonly origin?: string | undefined
-  readonly contentId?: string | undefined
+  readonly error?: Failure
+  readonly origin?: string
+  readonly contentId?: string
   /** Left out for an order by the API. */
-  readonly exitCode?: number | undefined
+  readonly exitCode?: number
   /** The members that a standing order names as owed. */
-  readonly owed?: readonly string[] | undefined
+  readonly owed?: readonly string[]
 }
 
 /** The files at a destination of one member. */
@@ -184,14 +184,14 @@ export interface Edit {
   readonly member: string
   readonly path: string
   /** The new bytes, if they have to survive. They need not if the owner has overwritten them, or has raced with a rename. */
-  mark?: string | undefined
+  mark?: string
 }
 
 /** A cleaner has removed a staged file. `place` is missing if the stage does not show its destination. */
 export interface Cleaning {
   readonly at: number
   readonly member: string
-  readonly place?: string | undefined
+  readonly place?: string
 }
 
 /** A call of `content gc`. */

@@ -5,9 +5,9 @@ export interface StormOptions {
   /** The time in which scenes and faults begin. */
   readonly seconds: number
   /** The names of the scenes to play. By default all. */
-  readonly only?: readonly string[] | undefined
+  readonly only?: readonly string[]
   /** The names of the faults of disks to play. By default all. */
-  readonly disks?: readonly string[] | undefined
+  readonly disks?: readonly string[]
   /** Faults come often, and the storm goes on until it has played each kind of scene and fault. */
   readonly isThorough: boolean
   /** A busy loop runs on each core. */
@@ -19,7 +19,7 @@ export interface StormOptions {
   /** It is the storm over ssh, which has scenes of its own. */
   readonly isOverSsh?: boolean
   /** For the storm over ssh: the built checkout whose program runs. By default this one. */
-  readonly checkout?: string | undefined
+  readonly checkout?: string
 }
 
 /** The argument of the storm's process, as JSON. */

@@ -253,7 +253,7 @@ export class Cluster {
 
 interface TestOrder extends Pick<SendOrder, 'selector' | 'dest' | 'id' | 'timeoutMs' | 'allow' | 'placing'> {
   /** Undefined leaves the field out. */
-  readonly here?: boolean | undefined
+  readonly here?: boolean
 }
 
 /** One agent, over all its starts: a restarted one has the same name, data directory and ports. */

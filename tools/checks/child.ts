@@ -16,7 +16,7 @@ export interface ChildOptions {
   readonly limitMs: number
   /** A file that the child appends to as it makes progress. If the file does not grow for `limitMs`, the child is killed. */
   readonly progress?: { readonly file: string; readonly limitMs: number }
-  readonly priority?: Priority | undefined
+  readonly priority?: Priority
 }
 
 export interface ChildResult {

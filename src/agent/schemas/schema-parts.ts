@@ -1,2 +1,2 @@
 /** The functions of zod that lazy schemas may use. The bundle loads this module in zod's place, and leaves the rest of zod out. */
-export { array, boolean, enum, exactOptional, int, intersection, literal, number, object, string, union } from 'zod'
+export { array, boolean, enum, int, intersection, literal, number, object, optional, string, union } from 'zod'

@@ -21,10 +21,10 @@ export async function hubAccess(flags: readonly RuleFlag[], api: string, environ
     throw await failure('usage', { reason: `Your Hugging Face token would go to another machine in plain text; ${ways}.` })
   }
   return {
-    ...(endpoint === '' ? {} : { endpoint }),
-    ...(token === '' ? {} : { token }),
-    ...(include.length === 0 ? {} : { include }),
-    ...(exclude.length === 0 ? {} : { exclude }),
+    endpoint: endpoint === '' ? undefined : endpoint,
+    token: token === '' ? undefined : token,
+    include: include.length === 0 ? undefined : include,
+    exclude: exclude.length === 0 ? undefined : exclude,
   }
 }
 

@@ -23,11 +23,11 @@ export async function s3Access(flags: S3Flags, api: string, environment: Environ
   const { s3Endpoint: endpoint, s3Region: region, s3PathStyle: pathStyle, s3Profile: profile, s3Anonymous: anonymous } = flags
   const { findAccess } = await import('../../agent/transfer/sources/s3/find-access.ts')
   const chosen = {
-    ...(endpoint === undefined ? {} : { endpoint }),
-    ...(region === undefined ? {} : { region }),
-    ...(pathStyle === undefined ? {} : { pathStyle }),
-    ...(profile === undefined ? {} : { profile }),
-    ...(anonymous === undefined ? {} : { anonymous }),
+    endpoint,
+    region,
+    pathStyle,
+    profile,
+    anonymous,
   }
   const access = withRenewalId(await findAccess(chosen, environment, options))
   const { protocol, hostname, host } = new URL(api)

@@ -1,4 +1,5 @@
 /** The flags of `get` and `send` about the source of a URL. */
+import { unlessEmpty } from '../../core/lib/optional-fields.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { idleFieldOf } from '../../core/lib/hazards/idle-fields.ts'
 import type { Context } from '../client/context.ts'
@@ -37,12 +38,12 @@ export async function sourceFields(
   const hub = isHubSource(source) ? await (await import('./hub-flags.ts')).hubAccess(flags.rules ?? [], api.url, process.env) : {}
   const endpoint = hub.endpoint && (await (await import('../cache/cache-address.ts')).upstreamBehind(hub.endpoint, api))
   return {
-    ...(headers === undefined ? {} : { headers }),
-    ...(fresh === true ? { fresh } : {}),
-    ...(staleIfError === undefined ? {} : { staleIfError }),
-    ...(sourceKey === undefined ? {} : { sourceKey }),
-    ...(s3 === undefined ? {} : { s3 }),
-    ...(Object.keys(hub).length === 0 ? {} : { hub: { ...hub, ...(endpoint && { endpoint }) } }),
+    headers,
+    fresh: fresh || undefined,
+    staleIfError,
+    sourceKey,
+    s3,
+    hub: unlessEmpty({ ...hub, endpoint: endpoint || hub.endpoint }),
   }
 }
 

@@ -28,7 +28,7 @@ interface Options {
   /** The connection counts as lost if the agent is frozen. The kernel keeps such a connection open for ever. */
   readonly isWatched?: boolean
   readonly headers?: Readonly<Record<string, string>>
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: AbortSignal
 }
 
 /** A request to a route. */
@@ -39,7 +39,7 @@ type RequestArgument<Name extends RouteName> = [Request<Name>] | (object extends
 
 interface AnyRequest extends Options {
   readonly path?: Readonly<Record<string, string>>
-  readonly query?: object | undefined
+  readonly query?: object
   readonly body?: unknown
 }
 

@@ -12,7 +12,7 @@ export interface DirectRequest {
   /** Each read is yielded at once. Otherwise all pieces but the last fill the buffer. */
   readonly isEager: boolean
   readonly signal: AbortSignal | undefined
-  readonly guard?: Guard | undefined
+  readonly guard?: Guard
 }
 
 /** Small enough to stay in the processor's cache between the read and the write. */

@@ -6,7 +6,7 @@ import { failure } from './failure.ts'
 /** A request, as far as it may hold secrets. */
 export interface Shown {
   readonly route: string
-  readonly query?: object | undefined
+  readonly query?: object
   readonly body?: unknown
   readonly bytes?: unknown
 }

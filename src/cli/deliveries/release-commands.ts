@@ -12,7 +12,7 @@ export const SOME_DIFFER = 3
 
 /** Returns the exit code: 3 if a member runs another release than it should, or has not said which. */
 export async function showReleases(context: Context, dest: string | undefined, { all = false }: { all?: boolean } = {}): Promise<number> {
-  const list = await context.api.json('GET /v1/releases', { query: { dest, ...(all && { all }) } })
+  const list = await context.api.json('GET /v1/releases', { query: { dest, all: all || undefined } })
   context.report(list, () => (dest === undefined && !all ? overview(list.destinations) : list.destinations.map(details).join('\n')))
   if (list.notice !== undefined && !context.isJson) context.note(`polycast: ${printable(list.notice)}\n`)
   return list.destinations.some(({ members = [] }) => members.some(({ state }) => state !== 'desired')) ? SOME_DIFFER : 0

@@ -106,7 +106,7 @@ export class ArrivingCopy {
     if (from >= Math.min(to, totalBytes ?? Infinity)) return
     // A content of unknown length can only be read from its beginning.
     let at = totalBytes === undefined ? 0 : from
-    const headers = at === 0 ? {} : { range: `bytes=${at}-` }
+    const headers: Record<string, string> = at === 0 ? {} : { range: `bytes=${at}-` }
     for await (const piece of this.#api.pieces(id, { headers, signal }, this.#target.isEager)) {
       if (at + piece.length > from) yield piece.subarray(Math.max(0, from - at), Math.min(piece.length, to - at))
       at += piece.length

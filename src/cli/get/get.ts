@@ -49,9 +49,9 @@ export async function get(context: Context, given: string, options: GetOptions):
   const output = writing === undefined ? options.output : await writing.checkOutput(options.output ?? '')
   const order: GetOrder = {
     source,
-    ...(options.digest === undefined ? {} : { digest: options.digest }),
-    ...(options.priority && { priority: options.priority }),
-    ...(options.allow && { allow: options.allow }),
+    digest: options.digest,
+    priority: options.priority,
+    allow: options.allow,
     ...(await sourceFields(source, { ...options, rules }, context.api)),
   }
   await keepKeys(order, options, context)

@@ -40,10 +40,10 @@ async function orderOf(
     id: newId('pull', Date.now()),
     image,
     selector: to,
-    ...(platform === undefined ? {} : { platforms: platform.flatMap((list) => list.split(',')) }),
-    ...(timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', timeout) }),
-    ...(priority && { priority }),
-    ...(allow && { allow }),
-    ...(login === undefined ? {} : { login: { ...login } }),
+    platforms: platform && platform.flatMap((list) => list.split(',')),
+    timeoutMs: timeout === undefined ? undefined : await milliseconds('--timeout', timeout),
+    priority,
+    allow,
+    login: login && { ...login },
   }
 }

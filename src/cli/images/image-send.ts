@@ -46,10 +46,10 @@ export async function sendImage(given: string, { to, as, load, engine, from, ...
   // A host without an agent has no mirror, so its engine is the only place for the image.
   const loading: Wishes['load'] = to === undefined ? 'only' : load === true || engine !== undefined ? 'also' : undefined
   const asImage: Wishes = {
-    ...(pick !== undefined && { pick }),
-    ...(name !== undefined && { name }),
-    ...(loading && { load: loading }),
-    ...(engine && { engine }),
+    pick,
+    name,
+    load: loading,
+    engine,
   }
   const archiveOf = (context: Context): Promise<string> =>
     kind === 'path' ? absolutePath(source, 'send') : spool(context, source, kind, from)

@@ -115,7 +115,7 @@ async function liveAgain(context: Context, agent: Absence, name: string): Promis
     })
   for (;;) {
     const live = await agent.answerTo(ask)
-    if (live !== undefined || performance.now() - awayAt > SOURCE_MS) return { ...(live && { live }), wasAway: awayAt > -Infinity }
+    if (live !== undefined || performance.now() - awayAt > SOURCE_MS) return { live, wasAway: awayAt > -Infinity }
     await sleep(RETRY_MS, undefined, { signal: context.interrupted })
   }
 }

@@ -1,5 +1,6 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { isAbsolute, sep } from 'node:path'
+import { unlessEmpty } from '../../core/lib/optional-fields.ts'
 import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../core/lib/priority.ts'
 import { onAbort } from '../../system/waiting.ts'
@@ -127,7 +128,7 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
   if (!isPath && (isForced || isAgentPath))
     throw await failure('usage', { reason: `${isForced ? '--upload' : '--agent-path'} takes a file or directory, not a URL or a content.` })
   const isRemote = !isOwnHost(new URL(context.api.url).hostname)
-  if (!isPath) return isRemote && given.selector !== 'all' ? { here: true, ...given } : given
+  if (!isPath) return isRemote && given.selector !== 'all' ? { ...given, here: given.here ?? true } : given
   const { withKnownFields } = await import('./upload/older-agent.ts')
   // The agent may run as another user, who need not be able to read all of the sources' directories.
   const isNeeded = isForced || options.gathered?.isScattered === true
@@ -146,9 +147,9 @@ async function uploadIfMeant(context: Context, given: SendOrder, options: SendOp
     })
   const { upload } = await import('./upload/path-upload.ts')
   // The order will name the uploaded content, which is another one for each version.
-  const named = await withKnownFields(context, { typedSource: withSlashes(given.source), ...given })
+  const named = await withKnownFields(context, { ...given, typedSource: given.typedSource ?? withSlashes(given.source) })
   const { isHereOf } = await import('../../agent/cluster/membership/selector.ts')
-  const { order: uploaded, result } = await upload(context, { here: isRemote || isForced || isHereOf(named), ...named })
+  const { order: uploaded, result } = await upload(context, { ...named, here: named.here ?? (isRemote || isForced || isHereOf(named)) })
   // With --detach, the output must be a single JSON document, so the result of the upload is left out.
   if (context.isJson && options.detach !== true) context.printJson(result)
   return uploaded
@@ -180,10 +181,10 @@ export async function follow(
     'image' in body ? api.lines('POST /v1/image-pulls', { ...request, body }) : api.lines('POST /v1/deliveries', { ...request, body })
   const events = eventsToTheEnd<DeliveryEvent>(
     {
-      ...(order === undefined ? {} : { give: () => give(order) }),
+      give: order && (() => give(order)),
       watch: () => {
         // The agent keeps the registry login only in memory, so the order is given again when the agent is back.
-        if (order !== undefined && 'login' in order) agents.repeatWhenBack(order)
+        if (order !== undefined && 'login' in order && order.login !== undefined) agents.repeatWhenBack(order)
         return agents.events()
       },
     },
@@ -267,13 +268,13 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
   if (owner?.includes(':') === true)
     throw await failure('usage', { reason: `--owner ${owner} is not one user: the group has a flag of its own, --group.` })
   const placing: Placing = {
-    ...(mode === undefined ? {} : { mode }),
-    ...(owner === undefined ? {} : { owner }),
-    ...(group === undefined ? {} : { group }),
-    ...(times === true ? { times } : {}),
-    ...(deletes === true ? { delete: true } : {}),
-    ...(replace === true ? { replace } : {}),
-    ...(maxDelete === undefined ? {} : { maxDelete }),
+    mode,
+    owner,
+    group,
+    times: times || undefined,
+    delete: deletes || undefined,
+    replace: replace || undefined,
+    maxDelete,
   }
   // Windows would put a drive before the agent's path.
   const found = process.platform === 'win32' && options.agentPath === true ? source : await sourceOf(source)
@@ -282,33 +283,34 @@ export async function sendOrderOf(source: string, options: SendOptions, api: Con
   const hasSlash = isAbsolute(found) && /(?:^|\/)\.{0,2}$/.test(withSlashes(source))
   return {
     source: found,
-    ...(hasSlash && { typedSource: `${withSlashes(found)}/` }),
+    typedSource: hasSlash ? `${withSlashes(found)}/` : undefined,
     selector: options.to,
-    ...(options.dest === undefined ? {} : { dest: options.dest }),
-    ...(options.timeout === undefined ? {} : { timeoutMs: await milliseconds('--timeout', options.timeout) }),
-    ...(options.rate === undefined ? {} : { rateBytesPerSec: await bytesPerSecond('--rate', options.rate) }),
-    ...(options.priority && { priority: options.priority }),
-    ...(options.compress === false && { compress: false }),
-    ...(options.differences && { differences: options.differences }),
-    ...(options.name === undefined ? {} : { name: options.name }),
-    ...(options.mkdir === true ? { createDirectories: true } : {}),
-    ...(options.here !== undefined && { here: options.here }),
-    ...(options.requireAll !== undefined && { requireAll: options.requireAll }),
-    ...(options.requireInventory === true && { requireInventory: true }),
-    ...(options.rules === undefined || options.gathered !== undefined || isHubSource(source)
-      ? {}
-      : { exclude: await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules, tops) }),
+    dest: options.dest,
+    timeoutMs: options.timeout === undefined ? undefined : await milliseconds('--timeout', options.timeout),
+    rateBytesPerSec: options.rate === undefined ? undefined : await bytesPerSecond('--rate', options.rate),
+    priority: options.priority,
+    compress: options.compress === false ? false : undefined,
+    differences: options.differences,
+    name: options.name,
+    createDirectories: options.mkdir || undefined,
+    here: options.here,
+    requireAll: options.requireAll,
+    requireInventory: options.requireInventory || undefined,
+    exclude:
+      options.rules === undefined || options.gathered !== undefined || isHubSource(source)
+        ? undefined
+        : await (await import('../arguments/rule-flags.ts')).rulesOf(options.rules, tops),
     ...(options.gathered && { exclude: options.gathered.rules, sources: options.gathered.sources }),
-    ...(options.copyLinks === true ? { copyLinks: true } : {}),
-    ...(options.allow && { allow: options.allow }),
-    ...(options.allowEmpty === true ? { allowEmpty: true } : {}),
+    copyLinks: options.copyLinks || undefined,
+    allow: options.allow,
+    allowEmpty: options.allowEmpty || undefined,
     ...(await stepFields(options)),
-    ...(options.asImage && { asImage: options.asImage }),
-    ...(options.asProgram && { asProgram: options.asProgram }),
+    asImage: options.asImage,
+    asProgram: options.asProgram,
     ...(await sourceFields(source, options, api)),
     // A dry run leaves the id free for the delivery itself.
     ...(options.dryRun === true ? { dryRun: true } : options.id === undefined ? {} : { id: options.id }),
-    ...(Object.keys(placing).length === 0 ? {} : { placing }),
+    placing: unlessEmpty(placing),
   }
 }
 
@@ -338,24 +340,24 @@ async function stepFields(options: SendOptions): Promise<Partial<SendOrder>> {
       reason: `--keep ${keep} is not a number from 2 to 1000: the release in use and the one before it always stay.`,
     })
   return {
-    ...(release === true ? { release } : {}),
-    ...(keep === undefined ? {} : { keep: Number(keep) }),
-    ...(force === true ? { force } : {}),
-    ...(shared === undefined ? {} : { shared }),
-    ...(before === undefined ? {} : { before }),
-    ...(hook === undefined ? {} : { hook }),
-    ...(once !== undefined && { once }),
-    ...(check !== undefined && { check }),
-    ...(hookOutput === true && { hookOutput }),
-    ...(batch === undefined ? {} : { batch }),
-    ...(maxFailed === undefined ? {} : { maxFailed }),
-    ...(standing !== undefined && { standing }),
-    ...(options.noShared && { noShared: options.noShared }),
-    ...(options.noBefore && { noBefore: true }),
-    ...(options.noThen && { noHook: true }),
-    ...(options.noCheck && { noCheck: true }),
-    ...(skipAbsent === true && { skipAbsent }),
-    ...(window !== undefined && { window }),
+    release: release || undefined,
+    keep: keep === undefined ? undefined : Number(keep),
+    force: force || undefined,
+    shared,
+    before,
+    hook,
+    once,
+    check,
+    hookOutput: hookOutput || undefined,
+    batch,
+    maxFailed,
+    standing,
+    noShared: options.noShared,
+    noBefore: options.noBefore ? true : undefined,
+    noHook: options.noThen ? true : undefined,
+    noCheck: options.noCheck ? true : undefined,
+    skipAbsent: skipAbsent || undefined,
+    window,
   }
 }
 

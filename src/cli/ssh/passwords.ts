@@ -9,7 +9,7 @@ import type { SshFlags } from './ssh-flags.ts'
 interface Password {
   readonly text: string
   /** A clause on what may be wrong with its file. */
-  readonly doubt?: string | undefined
+  readonly doubt?: string
 }
 
 /** A password may have any of these forms, so they are named only after a host has refused it. */

@@ -18,7 +18,7 @@ export async function undoOverSsh(
   options: UndoOptions & Flags & Pick<SendOptions, 'dest' | 'before' | 'then'>,
 ): Promise<number> {
   const { hooks, names } = await hooksOf(options)
-  const undoSteps = { ...names, ...(showsHookOutput(options) && { showsOutput: true as const }) }
+  const undoSteps = { ...names, showsOutput: showsHookOutput(options) ? (true as const) : undefined }
   // Only the hosts know whether the release has hooks.
   return atDestination(
     options.dest ?? what,

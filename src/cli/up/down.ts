@@ -31,8 +31,8 @@ export function restart(context: Context, flags: AgentFlags): Promise<number> {
 export function wishOf(context: Context, { api, data, config }: AgentFlags): AgentWish {
   const isApiNamed = (api ?? process.env['POLYCAST_API']) !== undefined && (data ?? config) === undefined
   return {
-    ...(data !== undefined && { data }),
-    ...(config !== undefined && { config }),
+    data,
+    config,
     isApiNamed,
     askApi: () => {
       const signal = AbortSignal.timeout(ANSWER_MS)

@@ -1,4 +1,5 @@
 /** `polycast status`: this agent, its cluster and their problems, on one screen. It examines no other member, so it ends within seconds. */
+import { defined } from '../../core/lib/optional-fields.ts'
 import type { ListedMember } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { OwnAgent } from '../../agent/operations/setup/bring-down.ts'
 import { Context, type CommonOptions } from '../client/context.ts'
@@ -87,9 +88,9 @@ async function runningStatus(context: Context, local: OwnAgent | undefined, answ
   return {
     state: 'running',
     api: context.api.url,
-    agent: { ...info, transfers: own.transfers, ...(certificateExpiresAt !== undefined && { certificateExpiresAt }) },
+    agent: { ...info, transfers: own.transfers, certificateExpiresAt },
     cluster,
-    ...(local && { machine: machineOf(local) }),
+    machine: local && machineOf(local),
     problems: await problemsOf(answers, cluster, Date.now()),
   }
 }
@@ -97,22 +98,22 @@ async function runningStatus(context: Context, local: OwnAgent | undefined, answ
 /** `fault` is the reason why this machine's agent could not be looked for, such as an invalid configuration. */
 async function silentStatus(context: Context, local: OwnAgent | undefined, fault: unknown): Promise<Status> {
   const { describeSilent } = await import('../../agent/operations/setup/silent-agent.ts')
-  const machine = local && { ...machineOf(local), ...(await describeSilent(local)) }
+  const machine = local && { ...machineOf(local), ...defined(await describeSilent(local)) }
   const api = context.api.url
   const problems = [silenceProblem(api, machine)]
   if (fault !== undefined) {
     const { code, message, advice } = (await asFailure(fault)).body
     if (code !== 'api-unreachable') problems.push({ code, severity: 'problem', message, advice })
   }
-  return { state: machine !== undefined && machine.pid === undefined ? 'down' : 'silent', api, ...(machine && { machine }), problems }
+  return { state: machine !== undefined && machine.pid === undefined ? 'down' : 'silent', api, machine, problems }
 }
 
 function machineOf({ directory, service, holder }: OwnAgent): NonNullable<Status['machine']> {
   const pid = holder?.pid ?? service?.pid ?? 0
   return {
-    ...(directory !== undefined && { dataDirectory: directory }),
+    dataDirectory: directory,
     isService: service !== undefined,
-    ...(service && { isEnabled: service.isEnabled }),
-    ...(pid !== 0 && { pid }),
+    isEnabled: service && service.isEnabled,
+    pid: pid !== 0 ? pid : undefined,
   }
 }

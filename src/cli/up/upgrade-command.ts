@@ -43,7 +43,7 @@ export async function upgrade(context: Context, files: readonly string[], option
     (a, b) => Number(a.processor === process.arch) - Number(b.processor === process.arch),
   )) {
     const otherProcessors = executables.flatMap(({ processor }) => (processor === facts.processor ? [] : processor))
-    const asProgram = { ...facts, trialMs, otherProcessors, ...(options.downgrade === true && { mayDowngrade: true }) }
+    const asProgram = { ...facts, trialMs, otherProcessors, mayDowngrade: options.downgrade || undefined }
     const name = `polycast-${facts.version}-linux-${facts.processor}`
     const code = await sendWith(context, file, { ...options, name, asProgram, mode: '0700', here: true, standing: true, skipAbsent: true })
     if (code === INTERRUPTED) return code

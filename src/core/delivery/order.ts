@@ -109,7 +109,7 @@ export function applyChange(order: Order, change: OrderChange): void {
       return
     case 'order-ended': {
       const { at, isCancelled, sentBytes, error, untold = [] } = change
-      order.ended = { at, isCancelled, sentBytes, ...(error === undefined ? {} : { error }) }
+      order.ended = { at, isCancelled, sentBytes, error }
       return setUntold(order, [...untold])
     }
     case 'order-told': {

@@ -5,9 +5,9 @@
 
 /** The terms of an order that tell its names. */
 export interface NamingTerms {
-  readonly attributes?: { readonly hasSeveralSources?: true } | undefined
-  readonly placing?: { readonly spare?: readonly string[]; readonly replace?: boolean } | undefined
-  readonly steps?: { readonly isRelease?: true; readonly undoes?: string } | undefined
+  readonly attributes?: { readonly hasSeveralSources?: true }
+  readonly placing?: { readonly spare?: readonly string[]; readonly replace?: boolean }
+  readonly steps?: { readonly isRelease?: true; readonly undoes?: string }
 }
 
 /** An order, and its destination. */

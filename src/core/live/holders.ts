@@ -17,7 +17,7 @@ interface Ranked {
   readonly node: string
   readonly weight: bigint
   /** The version of the copy that the node has confirmed. */
-  version?: string | undefined
+  version?: string
   /** The number of the node's last failure among all failures; 0 if it has not failed. */
   failure?: number
 }

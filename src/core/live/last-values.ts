@@ -14,7 +14,7 @@ export interface Value extends Pick<Batch, 'time' | 'at' | 'ttlMs'> {
   readonly seq: number
   readonly record: Uint8Array
   /** A secured cluster keeps the value's hash here, once it has needed it. */
-  hash?: string | undefined
+  hash?: string
 }
 
 /** The facts of a table beside its values. */
@@ -26,7 +26,7 @@ export interface ValuesState {
   /** Values below this sequence number may have been dropped for lack of room; 0 if none was. */
   readonly lostBelow: number
   /** In a secured cluster a copy has the publisher's signature of its values. */
-  readonly seal?: string | undefined
+  readonly seal?: string
 }
 
 /** Where a page begins: at the first value from `seq` on. Of a long value with that number, `skip` batches are left out. */
@@ -79,7 +79,7 @@ export class LastValues implements ValuesState {
   }
 
   get state(): ValuesState {
-    return { upTo: this.upTo, generation: this.generation, lostBelow: this.lostBelow, ...(this.seal !== undefined && { seal: this.seal }) }
+    return { upTo: this.upTo, generation: this.generation, lostBelow: this.lostBelow, seal: this.seal }
   }
 
   get(key: string): Value | undefined {

@@ -26,9 +26,9 @@ export interface Piece {
   /** The source's packets, unchanged. */
   readonly packets: Uint8Array
   /** Whether a segment of HLS begins with it; undefined in the history that early releases have kept. */
-  readonly beginsSegment?: boolean | undefined
+  readonly beginsSegment?: boolean
   /** The segment that has ended before it. */
-  readonly ended?: SegmentMark | undefined
+  readonly ended?: SegmentMark
 }
 
 const [BREAK, END, NUMBERED, BEGINS_SEGMENT, MARK] = [1, 2, 4, 8, 16]

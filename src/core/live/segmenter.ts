@@ -29,7 +29,7 @@ export interface Handover extends Numbering {
 export interface Predecessor {
   readonly isLive: boolean
   readonly tip: { readonly number: number }
-  readonly segments?: Handover | undefined
+  readonly segments?: Handover
 }
 
 const FIRST_NUMBERING: Numbering = { number: 0, breaks: 0, targetSeconds: 0 }

@@ -139,7 +139,7 @@ export class ShortPosition {
   }
 
   /** The short form. The caller may leave out one epoch, to append an entry of its own. */
-  text({ worker, without }: { readonly worker?: string | undefined; readonly without?: string | undefined } = {}): string {
+  text({ worker, without }: { readonly worker?: string; readonly without?: string } = {}): string {
     const isShown = ({ epoch }: Mark): boolean => epoch !== without
     const { since, heardAt } = this.whole
     return positionText({ since, heardAt, bookmark: this.#moved.bookmark, worker }, this.#shown.marks().filter(isShown))

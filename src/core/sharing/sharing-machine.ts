@@ -75,8 +75,8 @@ interface Path<Link> {
   readonly sentAt: Record<Priority, number>
   isMarked: boolean
   /** The outlet's answers in this round. */
-  isOnUplink?: boolean | undefined
-  sharesLine?: boolean | undefined
+  isOnUplink?: boolean
+  sharesLine?: boolean
 }
 
 interface Turn<Link> {

@@ -4,6 +4,7 @@
  * It decides nothing. `peer.ts` takes the inputs, and each part has one job: announcements, downloads, the manifest, or the origin's order
  * of handing out.
  */
+import { defined } from '../lib/optional-fields.ts'
 import type { Bitfield } from '../lib/bitfield.ts'
 import type { Random } from '../lib/random.ts'
 import { Availability } from './availability.ts'
@@ -63,7 +64,7 @@ export class PeerState {
 
   constructor(options: PeerOptions, have: Bitfield) {
     this.options = options
-    this.limits = { ...DEFAULT_PEER_LIMITS, ...(options.isLive === true ? LIVE_PEER_LIMITS : {}), ...options.limits }
+    this.limits = { ...DEFAULT_PEER_LIMITS, ...(options.isLive === true ? LIVE_PEER_LIMITS : {}), ...defined(options.limits) }
     this.content = options.content
     this.random = options.random
     this.isOutbound = isOutboundAddress(options.address)

@@ -45,7 +45,7 @@ export async function k0sOf(machine: Machine): Promise<Distribution> {
     client: ['k0s', 'ctr'],
     socket: '/run/k0s/containerd.sock',
     service: isController ? 'k0scontroller' : 'k0sworker',
-    ...(isManaged ? { dropIns: '/etc/k0s/containerd.d' } : {}),
+    dropIns: isManaged ? '/etc/k0s/containerd.d' : undefined,
   }
 }
 

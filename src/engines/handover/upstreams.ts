@@ -6,7 +6,7 @@ import { DOCKER_HUB } from '../image-names.ts'
 /** A place that an engine asks. The paths of its certificates are those of the machine. */
 export interface Upstream extends UpstreamSettings {
   /** The engine has a login for it, which it does not show to the mirror. */
-  readonly hasLogin?: boolean | undefined
+  readonly hasLogin?: boolean
 }
 
 /** The upstreams of a registry in their order, or the reason why the agent cannot do as the engine does. */

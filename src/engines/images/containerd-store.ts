@@ -14,7 +14,7 @@ const PINNED = 'io.cri-containerd.pinned=pinned'
 /** In this form, `client` begins with the program's path. `namespace` is set if the user has chosen one. */
 export interface ContainerdAccess extends Access {
   readonly socket: string
-  readonly namespace?: string | undefined
+  readonly namespace?: string
 }
 
 export class ContainerdStore extends ImageStore {

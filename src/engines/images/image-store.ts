@@ -75,5 +75,5 @@ export abstract class ImageStore {
 }
 
 export function unusable(engine: EngineName, { reason, variant }: Obstacle): EngineFailure {
-  return new EngineFailure({ code: 'engine-unusable', params: { engine, reason, ...(variant !== undefined && { variant }) } })
+  return new EngineFailure({ code: 'engine-unusable', params: { engine, reason, variant } })
 }

@@ -11,7 +11,7 @@ import { unusable, type Loaded, type MakeArchive } from './image-store.ts'
  */
 export async function loadIntoEngine(
   archive: MakeArchive,
-  options: { engine?: EngineName | undefined; signal: AbortSignal },
+  options: { engine?: EngineName; signal: AbortSignal },
 ): Promise<Loaded & { engine: EngineName }> {
   let first: EngineFailure | undefined
   for await (const found of findStores(options.engine, options.signal)) {

@@ -13,7 +13,7 @@ import { unusable } from './image-store.ts'
 export async function saveFromEngine(
   image: string,
   file: string,
-  options: { engine?: EngineName | undefined; signal?: AbortSignal | undefined },
+  options: { engine?: EngineName; signal?: AbortSignal },
 ): Promise<{ engine: EngineName }> {
   // A client would take a leading dash for a flag.
   if (!/^[\w[][\w.:/@+[\]-]*$/.test(image)) throw usage(`${image} is not the name of an image, such as app:1.2.`)

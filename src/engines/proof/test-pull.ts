@@ -57,7 +57,7 @@ export async function tryPull(order: PullOrder): Promise<Pull | undefined> {
   const result = (command: PullCommand): Pick<Pull, 'engine' | 'command' | 'caveat'> => ({
     engine: engine.name,
     command: [command.program, ...command.args].join(' '),
-    ...(command.caveat !== undefined && { caveat: command.caveat }),
+    caveat: command.caveat,
   })
   let image: Image
   let from: number
@@ -73,7 +73,7 @@ export async function tryPull(order: PullOrder): Promise<Pull | undefined> {
   const { error } = await run(order, command.program, command.args)
   // This removes only the check's own reference, and its failure does not affect the check.
   if (command.after !== undefined) await run(order, command.program, command.after)
-  const pulled = { ...result(command), isPulled: error === undefined, ...(error !== undefined && { error }) }
+  const pulled = { ...result(command), isPulled: error === undefined, error }
   // registries.conf may replace the beginning of a name.
   const name = hasHostInPath(engine) ? image.repository.split('/').at(-1) : image.repository
   try {

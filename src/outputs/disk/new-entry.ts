@@ -22,16 +22,16 @@ export interface NewEntry {
   readonly kind: TreeEntry['kind']
   readonly rights: Rights
   /** The file or directory that it will replace. */
-  readonly replaces?: NativePath | undefined
+  readonly replaces?: NativePath
   /** The text of a link. */
-  readonly target?: string | undefined
+  readonly target?: string
   /** The mtime of a file or a link, in microseconds since 1970. */
-  readonly modifiedAtUs?: number | undefined
+  readonly modifiedAtUs?: number
   /**
    * A directory that is about to be filled. It gets only the attributes that it hands down, and `finishEntry` gives it the rest later.
    * Its final rights could keep this user from writing to it, and a chmod can cost it the set-gid bit.
    */
-  readonly isFilledLater?: boolean | undefined
+  readonly isFilledLater?: boolean
 }
 
 /**

@@ -45,7 +45,7 @@ export async function orderedRights(
     uid: await find('passwd', placing.owner, 'user'),
     gid: await find('group', placing.group, 'group'),
     umask,
-    ...(placing.isUnprivileged && { isUnprivileged: true }),
+    isUnprivileged: placing.isUnprivileged,
   }
 }
 
@@ -53,7 +53,7 @@ export async function orderedRights(
 export interface Rights {
   readonly mode: number
   /** See `GivenMode`. */
-  readonly ownMode?: number | undefined
+  readonly ownMode?: number
   /** Undefined if the writing user or the parent directory decides. */
   readonly uid: number | undefined
   readonly gid: number | undefined
@@ -74,9 +74,9 @@ export interface GivenMode {
   /** The bits that the entry had at the source. */
   readonly mode: number
   /** The bits that the delivery gave the entry; undefined if they are unknown. */
-  readonly givenMode?: number | undefined
+  readonly givenMode?: number
   /** The last bits that the machine or an order chose for it. Undefined if it has only ever had those of its source. */
-  readonly ownMode?: number | undefined
+  readonly ownMode?: number
 }
 
 /** Whether an entry still has the bits that a delivery left it with. The set-gid bit of a directory is left to the machine. */
@@ -106,7 +106,7 @@ export function rightsFor(
     gid: ordered.gid ?? found?.gid,
     isModeOrdered: ordered.mode !== undefined,
     isOwnerOrdered: ordered.uid !== undefined || ordered.gid !== undefined,
-    ...(ordered.isUnprivileged && kind === 'file' && { isUnprivileged: true }),
+    isUnprivileged: ordered.isUnprivileged && kind === 'file' ? true : undefined,
   }
 }
 

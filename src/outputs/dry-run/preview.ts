@@ -106,5 +106,5 @@ async function previewOf(job: Job, source: PresentBytes, { steps, removals }: Pl
       lackingBytes += countsParts && found?.kind === 'file' ? await source.lacking(offset, entry.bytes) : entry.bytes
   }
   for (const path of request.isComparison === true ? [] : removals.stranded) left.add(path)
-  return { ...sorted.lists, removed: removals.files, lackingBytes, ...(left.count > 0 && { left: left.list() }) }
+  return { ...sorted.lists, removed: removals.files, lackingBytes, left: left.count > 0 ? left.list() : undefined }
 }

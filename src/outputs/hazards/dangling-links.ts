@@ -47,5 +47,5 @@ function outwardOf({ path: dest, entries, attributes }: PlanFacts, { path: below
 
 function refusalOf(links: readonly OutwardLink[], variant?: 'only'): HazardRefusal {
   const { path, target } = links[0]!
-  return { code: 'link-dangles', params: { files: andMore(path, links.length), target, ...(variant && { variant }) } }
+  return { code: 'link-dangles', params: { files: andMore(path, links.length), target, variant } }
 }

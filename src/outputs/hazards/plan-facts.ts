@@ -26,7 +26,7 @@ export interface PlanFacts extends Pick<Terms, 'placing' | 'attributes' | 'befor
   /** The mount points that /etc/fstab lists, and that have nothing mounted. */
   readonly absentDisks: readonly string[]
   /** For a release: the path at which the one in use has the content, and whether a path there has entries or bytes. */
-  readonly inUse?: { readonly path: string; isFilled(path: string): Promise<boolean> } | undefined
+  readonly inUse?: { readonly path: string; isFilled(path: string): Promise<boolean> }
   /** Undefined if the writer may give files to any owner and group, as root may. */
   readonly writer: Writer | undefined
   readonly machine: MachineProbes

@@ -26,10 +26,10 @@ import { pooled } from '../../system/mounts/pool-calls.ts'
 
 export interface LockWishes {
   /** The holder has not got its content yet. It does not wait, and it loses the lock to a member that has waited `graceMs`. */
-  readonly givesWay?: boolean | undefined
+  readonly givesWay?: boolean
   /** Called at each look while another member has the lock. It may throw to end the wait. */
-  readonly onWait?: ((member: string) => void) | undefined
-  readonly times?: LockTimes | undefined
+  readonly onWait?: (member: string) => void
+  readonly times?: LockTimes
 }
 
 /** Identifies an agent as a writer. The name alone is not enough, because a member of another cluster could have the same name. */

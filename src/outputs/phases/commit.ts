@@ -183,9 +183,9 @@ export class Commit {
       written: count - directories - counts.unchanged,
       unchanged: counts.unchanged + job.unchanged.files,
       removed: this.#removals.displacedCount + this.#removals.resumedCount + this.#sweep.removed,
-      ...(this.#rescued && { rescued: this.#rescued }),
-      ...(left.count > 0 && { left: left.list() }),
-      ...(job.warnings.length > 0 && { warnings: job.warnings }),
+      rescued: this.#rescued,
+      left: left.count > 0 ? left.list() : undefined,
+      warnings: job.warnings.length > 0 ? job.warnings : undefined,
     }
   }
 

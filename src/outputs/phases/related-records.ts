@@ -46,10 +46,10 @@ export function joinRecords(dest: string, own: Delivered | undefined, related: R
     : {
         content: own?.content ?? '',
         isBegun: true,
-        ...(own?.isPartial && { isPartial: true }),
+        isPartial: own?.isPartial,
         at,
         entries,
-        ...(sourceIds.length > 0 && { sourceIds }),
+        sourceIds: sourceIds.length > 0 ? sourceIds : undefined,
       }
 }
 

@@ -96,7 +96,7 @@ export async function gather(source: ByteReader, steps: readonly PlannedEntry[],
 /** Where the entry of a step is. The path is below its home. */
 export interface StepPlace {
   readonly path: string
-  readonly stamp?: Stamp | undefined
+  readonly stamp?: Stamp
 }
 
 /**

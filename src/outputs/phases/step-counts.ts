@@ -27,7 +27,7 @@ export function countSteps(job: Terms, steps: Iterable<Step>): Pick<PlacedFiles,
     unchanged++
     if (findDelivered(job.before?.entries.get(entry.path) ?? [], step.found!, entry.target) === undefined) found++
   }
-  return { unchanged, changedHere, ...(opened.count > 0 && { opened: opened.list() }), ...(found > 0 && { found }) }
+  return { unchanged, changedHere, opened: opened.count > 0 ? opened.list() : undefined, found: found > 0 ? found : undefined }
 }
 
 /** Sorts steps into the lists of a dry run. */
@@ -55,7 +55,7 @@ export class PreviewLists {
 
   get lists(): Pick<Preview, 'written' | 'replaced' | 'adjusted' | 'unchanged' | 'opened'> {
     const lists = { written: this.#written.list(), replaced: this.#replaced.list(), adjusted: this.#adjusted.list() }
-    return { ...lists, unchanged: this.#unchanged, ...(this.#opened.count > 0 && { opened: this.#opened.list() }) }
+    return { ...lists, unchanged: this.#unchanged, opened: this.#opened.count > 0 ? this.#opened.list() : undefined }
   }
 }
 

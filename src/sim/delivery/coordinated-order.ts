@@ -138,13 +138,13 @@ export class CoordinatedOrder {
     const params: MemberCall = {
       ...{ method: call.method, from: life.name, id, attempt, ...toldLead(order) },
       order: { series: lead!.series, number: lead!.number, ageMs },
-      ...(timeoutMs === 0 ? {} : { remainingMs: Math.max(0, timeoutMs - ageMs) }),
-      ...(call.method === 'offer' && { retryOf: call.retryOf }),
+      remainingMs: timeoutMs === 0 ? undefined : Math.max(0, timeoutMs - ageMs),
+      retryOf: call.method === 'offer' ? call.retryOf : undefined,
       terms: {
-        ...{ name: 'app', dest: placeOf(order), ...(steps && { steps }), ...(standing !== undefined && { isStanding: true }) },
-        ...(standing === 'through' && { isThrough: true }),
+        ...{ name: 'app', dest: placeOf(order), steps, isStanding: standing && true },
+        isThrough: standing === 'through' ? true : undefined,
         ...rankOf(order),
-        ...(!goesBackAlone(order) && { contentId: contentOf(order) }),
+        contentId: goesBackAlone(order) ? undefined : contentOf(order),
       },
     }
     life.call<MemberCall, MemberAnswer>(

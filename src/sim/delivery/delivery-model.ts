@@ -42,7 +42,7 @@ export interface SimRecord extends Ballot {
 }
 
 export interface ToldTime {
-  readonly time?: number | undefined
+  readonly time?: number
 }
 
 export interface SimAgent {

@@ -4,7 +4,7 @@
 export interface Switch {
   readonly id: string
   readonly contentId: string
-  readonly undoes?: string | undefined
+  readonly undoes?: string
   /** Its hook has passed. */
   isDone?: true
 }

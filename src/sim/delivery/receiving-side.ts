@@ -88,7 +88,7 @@ export class ReceivingSide {
     switch (output.type) {
       case 'answer':
       case 'refuse':
-        if (output.type === 'answer' && 'tookOver' in output.result) this.#work.tookOver?.()
+        if (output.type === 'answer' && 'tookOver' in output.result && output.result.tookOver !== undefined) this.#work.tookOver?.()
         this.#replies.get(output.request)!(output.type === 'answer' ? { value: output.result } : { failure: output.failure })
         return void this.#replies.delete(output.request)
       case 'check': {

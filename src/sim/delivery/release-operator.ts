@@ -109,7 +109,7 @@ export class ReleaseOperator {
 }
 
 function courseOf(batches: Pick<Rollout, 'batches' | 'maxFailed'> | undefined, undoes?: string): OrderKind {
-  const steps = { isRelease: true, hook: 'restart', ...(undoes !== undefined && { undoes }) } as const
+  const steps = { isRelease: true, hook: 'restart', undoes } as const
   if (batches === undefined) return { steps }
   const rollout = { batches: batches.batches, maxFailed: batches.maxFailed, begun: 0, turn: [], accepted: 0 }
   return { steps: { ...steps, isBatched: true }, rollout }

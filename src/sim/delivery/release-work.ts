@@ -163,8 +163,8 @@ export class ReleaseWork implements MemberWork {
   #receiptOf({ hook, failure, contentId = this.#destination.inUse?.contentId }: Run): MemberReceipt {
     return {
       member: this.#life.name,
-      ...(failure === undefined ? { status: 'done', ...(contentId && { contentId }) } : { status: 'failed', error: failureOf(failure) }),
-      ...(hook === undefined ? {} : { hook: { name: 'restart', output: '', durationMs: 0 } }),
+      ...(failure === undefined ? { status: 'done', contentId: contentId || undefined } : { status: 'failed', error: failureOf(failure) }),
+      hook: hook && { name: 'restart', output: '', durationMs: 0 },
       ...{ totalBytes: 1, receivedBytes: 1, reusedBytes: 0, durationMs: 0, at: this.#life.cluster.now },
     }
   }

@@ -30,14 +30,14 @@ export interface AgentWishes extends ListWishes {
   readonly hooks: ReleaseLog['hooks']
   readonly hookTimeoutMs: number
   /** Set for an undo without `--hook-timeout`: the hooks of earlier releases may take as long as those allowed. */
-  readonly keepsHookTimeouts?: boolean | undefined
+  readonly keepsHookTimeouts?: boolean
 }
 
 /** The releases that a host knows, and the reasons why it does not use all of its history. */
 export interface KnownReleases {
   readonly releases: readonly ArchivedRelease[]
   readonly warnings: readonly string[]
-  readonly lastSwitch?: LastSwitch | undefined
+  readonly lastSwitch?: LastSwitch
 }
 
 interface Membership extends SitePlace {
@@ -131,7 +131,7 @@ function settlingMs(): number {
 export async function lockReleases(
   _host: HostContext,
   command: string,
-): Promise<{ holder?: string; releases?: readonly ArchivedRelease[]; lastSwitch?: LastSwitch | undefined }> {
+): Promise<{ holder?: string; releases?: readonly ArchivedRelease[]; lastSwitch?: LastSwitch }> {
   const { OrderLock } = await import('./order-lock.ts')
   orderLock ??= new OrderLock(prepared.releaseDest!, command)
   const holder = await orderLock.tryTake()

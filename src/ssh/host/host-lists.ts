@@ -16,7 +16,7 @@ import { placesOf, type StateWishes } from '../shared/state-folder.ts'
 
 export interface ListWishes extends StateWishes {
   /** The destination of a directory that is no release. */
-  readonly tree?: { readonly dest: string } | undefined
+  readonly tree?: { readonly dest: string }
 }
 
 export interface HostLists {

@@ -12,7 +12,7 @@ import { inDestination, READ_FLAGS } from '../shared/release-log.ts'
 export interface LastSwitch {
   /** The id of the release or the undo. */
   readonly id: string
-  readonly hook?: string | undefined
+  readonly hook?: string
 }
 
 /** Undefined if there is none, or the history cannot be read. A release or an undo reports the latter itself. */

@@ -13,7 +13,7 @@ export interface InventorySource {
   readonly name: string
   readonly path: string
   /** The text, if Ansible has to read a copy: a pipe can be read only once, and Ansible's INI parser knows no byte-order mark. */
-  readonly copy?: string | undefined
+  readonly copy?: string
 }
 
 const MAX_OUTPUT_BYTES = 256 * 1024 * 1024

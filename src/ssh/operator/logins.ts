@@ -39,10 +39,10 @@ export interface LoginSettings extends Purpose {
   /** Set if a hook may run. */
   readonly mayForwardAgent?: boolean
   /** The login's password, and the way by which ssh gets it. */
-  readonly login?: { readonly password: SharedPassword; readonly askpass: Askpass } | undefined
-  readonly sudo?: SudoSettings | undefined
+  readonly login?: { readonly password: SharedPassword; readonly askpass: Askpass }
+  readonly sudo?: SudoSettings
   /** The folder of `--ssh-cache`. */
-  readonly cacheFolder?: string | undefined
+  readonly cacheFolder?: string
   /** Called when a host is given up. */
   readonly onFailedLogin?: () => void
 }

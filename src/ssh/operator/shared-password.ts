@@ -18,7 +18,7 @@ export interface PasswordSource {
   /** Resolves with undefined if there is no password. `refusedBy` is set if the last one was wrong, and a person may type another. */
   readonly read: (refusedBy?: string) => Promise<string | undefined>
   /** A clause on what may be wrong with the password's file. */
-  readonly doubt?: string | undefined
+  readonly doubt?: string
 }
 
 /** A host's use of the password. `end` must follow; only its first call counts. */

@@ -13,12 +13,12 @@ export interface SudoSettings {
   /** Used only if sudo asks. */
   readonly password?: SharedPassword
   /** The command's `--dest`. */
-  readonly dest?: string | undefined
+  readonly dest?: string
 }
 
 /** The work of a command, which sudo's log names. */
 export interface Purpose {
-  readonly releaseDest?: string | undefined
+  readonly releaseDest?: string
   /** The commands of hooks, by their names. */
   readonly hooks?: Readonly<Record<string, string>>
 }

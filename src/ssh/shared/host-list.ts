@@ -30,7 +30,7 @@ export interface ListedHost {
   readonly sshArguments?: readonly string[]
 }
 
-type Login = Omit<SshTarget, 'name'> & { readonly name?: string | undefined }
+type Login = Omit<SshTarget, 'name'> & { readonly name?: string }
 
 const ENTRY = /^(?:ssh:\/\/)?(?:(?<user>\w[\w.@\\+-]*)@)?(?<place>[^@]+)$/i
 /** A host must not begin with a hyphen, because ssh would read it as an option. */

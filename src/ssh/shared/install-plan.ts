@@ -10,7 +10,7 @@ export interface HostFacts {
   readonly name: string
   readonly isNamed: boolean
   /** The name that an earlier run gave the host. */
-  readonly formerName?: string | undefined
+  readonly formerName?: string
   readonly addresses: readonly string[]
   /** The hashes of its cluster's authorities; none if it is in no cluster. */
   readonly authorities: readonly string[]

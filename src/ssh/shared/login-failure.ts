@@ -20,7 +20,7 @@ export function loginFailure(host: string, code: number | null, output: string):
     lastWords(output) || `it ended with ${code ?? 'a signal'}, and gave no reason${code === SSH_FAILED ? ', as with ssh -q' : ''}`
   const other = code === SSH_FAILED ? undefined : /^env: /m.test(output) ? 'local' : 'no-shell'
   const variant = CAUSES.find(([, pattern]) => pattern.test(output))?.[0] ?? other
-  return fail('ssh-failed', { host, reason, ...(variant && { variant }) })
+  return fail('ssh-failed', { host, reason, variant })
 }
 
 /** The last lines of a program's output as a phrase. */

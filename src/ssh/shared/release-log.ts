@@ -33,7 +33,7 @@ export interface ReleaseLog {
   /** The commands by the names that the entries use. They never leave the host. */
   readonly hooks: Readonly<Record<string, string>>
   /** The limits of those commands, where they are known. */
-  readonly hookTimeoutsMs?: Readonly<Record<string, number>> | undefined
+  readonly hookTimeoutsMs?: Readonly<Record<string, number>>
 }
 
 interface FoundLog extends ReleaseLog {

@@ -79,7 +79,7 @@ export class RemoteShell {
   readonly #mark = `polycast-${randomBytes(8).toString('hex')}`
   #output = ''
   /** While a script's whole output is wanted: its earlier parts, and how many more characters it may have. */
-  #captured: { readonly parts: string[]; left: number; readonly hear?: Listener | undefined } | undefined
+  #captured: { readonly parts: string[]; left: number; readonly hear?: Listener } | undefined
   /** Commands that the shell gets with the next script. */
   #pending = ''
   #errors = ''

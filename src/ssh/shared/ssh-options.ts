@@ -22,11 +22,11 @@ const LATER_OPTIONS = [['RemoteCommand=none'], ['StdinNull=no', 'SessionType=def
 
 export interface OptionWishes {
   /** Lets ssh forward the operator's agent, if it is configured so. scp never forwards it, but a hook may need it. */
-  readonly mayForwardAgent?: boolean | undefined
+  readonly mayForwardAgent?: boolean
   /** How many groups of the later options this ssh knows; by default all. */
-  readonly knownGroups?: number | undefined
+  readonly knownGroups?: number
   /** The program that gives ssh the login's password. */
-  readonly askpass?: string | undefined
+  readonly askpass?: string
 }
 
 /** The arguments for ssh. */

@@ -38,7 +38,7 @@ export interface StateWishes {
   readonly cacheFolder: string | undefined
   readonly isCleaning: boolean
   /** The file that is to be delivered. It passes through the data directory. */
-  readonly file?: { readonly dest: string; readonly bytes: number } | undefined
+  readonly file?: { readonly dest: string; readonly bytes: number }
 }
 
 export interface StateFolder {

@@ -34,7 +34,7 @@ export const damagedLogs: Listeners<string> = new Listeners()
 
 export interface LogOptions {
   /** Makes a record of its JSON text. The replay skips it if the result is undefined. */
-  readonly parse?: ((text: Buffer) => unknown) | undefined
+  readonly parse?: (text: Buffer) => unknown
   /** The log keeps a mark, which shows the loss of its last records. This is for an owner that must not act on an earlier state. */
   readonly isMarked?: boolean
 }

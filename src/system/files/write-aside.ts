@@ -9,7 +9,7 @@ import { pooled } from '../mounts/pool-calls.ts'
 export async function writeAside(
   path: string,
   fill: (file: promises.FileHandle) => Promise<void>,
-  { mode = 0o600, isDurable = true }: { mode?: number | undefined; isDurable?: boolean } = {},
+  { mode = 0o600, isDurable = true }: { mode?: number; isDurable?: boolean } = {},
 ): Promise<void> {
   const aside = nativePath(`${path}.new-${randomBytes(4).toString('hex')}`)
   try {

@@ -35,7 +35,7 @@ interface Entry {
   /** The claim with the lowest rank is served first. */
   readonly rank: number
   heldBytes: number
-  wait?: { readonly bytes: number; readonly resolve: () => void } | undefined
+  wait?: { readonly bytes: number; readonly resolve: () => void }
 }
 
 /**

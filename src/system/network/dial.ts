@@ -28,7 +28,7 @@ export interface DialOptions {
   /** Gives up and closes everything. */
   readonly signal: AbortSignal
   /** The address to connect from; by default the system chooses. */
-  readonly localAddress?: string | undefined
+  readonly localAddress?: string
   readonly clock?: Clock
   /** Begins to connect to one address; for tests. */
   readonly open?: (address: string, port: number) => Socket

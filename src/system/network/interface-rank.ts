@@ -18,7 +18,7 @@ export interface RankEvidence {
   /** Addresses of this machine that packets to members come from, or came from. */
   readonly sources?: readonly string[]
   /** The interface of the default route; undefined if there is none or it is unknown. */
-  readonly defaultInterface?: string | undefined
+  readonly defaultInterface?: string
 }
 
 /** The ranks of an address. The lowest is the best. */

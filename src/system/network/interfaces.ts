@@ -27,7 +27,7 @@ export interface NetworkInterface {
   /** The largest packet, IP header included; undefined where the system does not tell. */
   readonly mtu: number | undefined
   /** The kernel's index. An interface that is made again gets a new one, and the old one's sockets are of no use. Known only on Linux. */
-  readonly index?: number | undefined
+  readonly index?: number
   readonly isLoopback: boolean
   /** True if the address is not valid beyond its link: fe80::/10, 169.254.0.0/16, and `GUEST_BEHIND_NAT`. */
   readonly isLinkLocal: boolean

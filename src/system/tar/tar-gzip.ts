@@ -85,7 +85,7 @@ export async function* unpackTar(input: AsyncIterable<Uint8Array>): AsyncGenerat
       bytes: size,
       isFile: type === 'file',
       body,
-      ...(isLink && { link: { target: linkname, isSymbolic: type === 'symlink' } }),
+      link: isLink ? { target: linkname, isSymbolic: type === 'symlink' } : undefined,
     }
   }
 }

@@ -34,7 +34,7 @@ interface Target {
   readonly method: string
   readonly args: unknown[]
   /** For a lent function: the call that it came with. `method` is then its position among the arguments. */
-  readonly lentBy?: number | undefined
+  readonly lentBy?: number
 }
 
 interface CallMessage extends Target {

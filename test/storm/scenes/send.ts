@@ -29,7 +29,7 @@ export interface Wishes {
   /** 0 means no timeout. */
   readonly timeoutMs?: number
   /** Further fields of the order, which then goes by the API. */
-  readonly fields?: Partial<SendOrder> | undefined
+  readonly fields?: Partial<SendOrder>
   readonly isAfterwards?: boolean
 }
 

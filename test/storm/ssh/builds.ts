@@ -12,7 +12,7 @@ export const SHIFTING = 'sub/shifting'
 
 export interface BuildWishes {
   /** `hashed`: most of its files have new names. `empty`: it has no file. `foreign`: it is of another project. */
-  readonly kind?: 'hashed' | 'empty' | 'foreign' | undefined
+  readonly kind?: 'hashed' | 'empty' | 'foreign'
   /** It is built in this folder, in the place of the last build there. By default each build has a checkout of its own. */
   readonly checkout?: string
   /** The index ends with these bytes, or with that many new ones. */

@@ -34,7 +34,7 @@ export interface Wishes extends Omit<Intent, 'kind' | 'words' | 'writer'> {
   readonly login: Login
   readonly way?: (typeof WAYS)[number]
   /** Only root can give files away. */
-  readonly owner?: User | undefined
+  readonly owner?: User
   readonly flags?: readonly string[]
   /** These words stand in the place of the sources, `--dest` and `--delete`. */
   readonly typed?: readonly string[]

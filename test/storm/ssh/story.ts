@@ -40,22 +40,22 @@ export interface Intent {
   /** The user who writes on the hosts. */
   readonly writer: User
   readonly build?: Build
-  readonly isDeleting?: boolean | undefined
-  readonly isReplacing?: boolean | undefined
-  readonly allow?: readonly string[] | undefined
+  readonly isDeleting?: boolean
+  readonly isReplacing?: boolean
+  readonly allow?: readonly string[]
   /** The words have a slip, and the other fields say what the operator meant. */
-  readonly isMistyped?: boolean | undefined
+  readonly isMistyped?: boolean
   /** The operator means to exclude the files that ../safety/slips.ts names. */
-  readonly isSparing?: boolean | undefined
+  readonly isSparing?: boolean
   /** The host that the operator means to leave out. */
-  readonly except?: Host | undefined
-  readonly isDryRun?: boolean | undefined
-  readonly mode?: number | undefined
-  readonly owner?: User | undefined
+  readonly except?: Host
+  readonly isDryRun?: boolean
+  readonly mode?: number
+  readonly owner?: User
   /** The hook prints the index that it finds, and a failing one then exits with 1. */
-  readonly hook?: 'good' | 'failing' | undefined
+  readonly hook?: 'good' | 'failing'
   /** The hosts whose older version has nearly all blocks of the build. */
-  readonly similarAt?: readonly Host[] | undefined
+  readonly similarAt?: readonly Host[]
 }
 
 export interface Command extends Intent {

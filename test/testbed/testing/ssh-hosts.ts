@@ -40,9 +40,9 @@ export interface SshHostsOptions extends Omit<LanOptions, 'hosts'> {
   /** web1, web2 and so on. */
   readonly hosts: readonly SshHostOptions[]
   /** The built checkout whose `polycast` is installed. Default: this one. */
-  readonly checkout?: string | undefined
+  readonly checkout?: string
   /** An executable that is installed as `polycast` in place of the checkout's bundle. */
-  readonly executable?: string | undefined
+  readonly executable?: string
 }
 
 /** A test, or another owner that calls these functions at its end. */

@@ -124,7 +124,7 @@ function answer({ description, contentType, json, line }: RouteResponse): Json {
     description,
     content: {
       [contentType]: line === undefined ? {} : { schema: reference(line) },
-      ...(json === undefined ? {} : { 'application/json': { schema: reference(json) } }),
+      ...(json && { 'application/json': { schema: reference(json) } }),
     },
   }
 }

@@ -50,7 +50,7 @@ test('no route of the document answers without a token, nor to a role that is to
         const isEnough = API_ROLES.indexOf(role) >= API_ROLES.findIndex((one) => one === needed)
         // Endless streams are checked by their head.
         const asked = isEnough && method === 'get' ? 'HEAD' : method.toUpperCase()
-        const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
+        const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
         const answer = await api.ask(asked, path.replace(/\{\w+\}/g, 'none0000'), { headers })
         const what = `${operationId} with ${role}: ${answer.status} ${answer.bytes.toString().slice(0, 200)}`
         if (isEnough) assert.ok(answer.status !== 401 && answer.status !== 403, what)

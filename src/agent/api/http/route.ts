@@ -32,7 +32,7 @@ export interface ApiParts {
   readonly dataPlane: DataPlane
   readonly gossip: Gossip
   /** Set on a limited member. Its seeds enforce the limits; the API only explains them. */
-  readonly limits?: MemberLimits | undefined
+  readonly limits?: MemberLimits
   readonly deliveries: Deliveries
   readonly s3: Pick<S3Sources, 'renewKeys'>
   readonly catalog: CatalogParts
@@ -210,5 +210,5 @@ export function json<Document>(description: string, schema: z.ZodType<Document>)
 
 /** A stream of JSON lines in the document; `end` is the JSON document that it may be instead. */
 export function lines<Line, End = never>(description: string, line: z.ZodType<Line>, end?: z.ZodType<End>): RouteResponse<End, Line> {
-  return { description, contentType: 'application/x-ndjson', line, ...(end && { json: end }) }
+  return { description, contentType: 'application/x-ndjson', line, json: end }
 }

@@ -15,8 +15,8 @@ const MAX_RECORDS_BYTES = 2 * MAX_BODY_BYTES
 const LINES_STEP_BYTES = 64 * 1024
 
 const jsonMessage = z.union([
-  z.object({ payload: z.string(), key: z.exactOptional(z.string()) }),
-  z.object({ payloadBase64: z.string().regex(/^[A-Za-z0-9+/]*={0,2}$/), key: z.exactOptional(z.string()) }),
+  z.object({ payload: z.string(), key: z.optional(z.string()) }),
+  z.object({ payloadBase64: z.string().regex(/^[A-Za-z0-9+/]*={0,2}$/), key: z.optional(z.string()) }),
 ])
 
 /** Errors: message-too-long, bad-request. */

@@ -23,7 +23,7 @@ export const differenceMode = z.enum(DIFFERENCE_MODES)
 export const nodeName = z.string().min(1).max(255)
 export const nodeAddress = z.string().min(1).max(300)
 /** The field by which a member asks on behalf of a token that its API was shown (security/access/token-proof.ts). */
-export const tokenShown = { tokenProof: z.exactOptional(z.string().max(16_384)) }
+export const tokenShown = { tokenProof: z.optional(z.string().max(16_384)) }
 
 export interface TokenShown {
   readonly tokenProof?: string
@@ -46,7 +46,7 @@ export const errorBody: z.ZodType<ErrorBody> = z.object({
   code: shortName.describe('the kind of failure, in kebab-case: stable, for programs'),
   message: sentence.describe('the failure and its cause, for people'),
   advice: sentence.describe('what to do about it'),
-  exitCode: z.exactOptional(z.int().describe('the exit code of the command line')),
+  exitCode: z.optional(z.int().describe('the exit code of the command line')),
   isRetryable: z.boolean().describe('whether the same call may succeed later without a change'),
   params: z.record(
     shortName,
@@ -61,10 +61,10 @@ export const ticket: z.ZodType<Ticket> = z.object({
   swarmId: hex,
   trackers: z.array(nodeAddress).min(1).max(16),
   name: z.string().max(4096),
-  header: z.exactOptional(z.string().max(1024 * 1024)),
-  diskBytes: z.exactOptional(bytes),
-  multicastWaitMs: z.exactOptional(z.number().min(0).max(MAX_MULTICAST_WAIT_MS)),
-  pass: z.exactOptional(z.string().max(64)),
+  header: z.optional(z.string().max(1024 * 1024)),
+  diskBytes: z.optional(bytes),
+  multicastWaitMs: z.optional(z.number().min(0).max(MAX_MULTICAST_WAIT_MS)),
+  pass: z.optional(z.string().max(64)),
 })
 
 /** The result schema of calls that return nothing. */

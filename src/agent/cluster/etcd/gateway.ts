@@ -135,7 +135,7 @@ export class Gateway {
       'content-type': 'application/json',
       // A member that is cut off from the leader then refuses at once.
       'grpc-metadata-hasleader': 'true',
-      ...(token === undefined ? {} : { authorization: token }),
+      ...(token !== undefined && { authorization: token }),
     }
     const signal = AbortSignal.timeout(answerTimeoutMs)
     try {

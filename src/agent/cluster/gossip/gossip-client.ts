@@ -84,7 +84,7 @@ export interface StartGossipOptions {
   /** Whether a name has ever been revoked, in a secured cluster. */
   readonly wasRevoked?: (name: string) => boolean
   /** Set in a secured cluster. */
-  readonly signatures?: EventSignatures | undefined
+  readonly signatures?: EventSignatures
 }
 
 /** The most bytes of an encoded event beside its name, payload, sender and proof. */
@@ -170,9 +170,10 @@ export class GossipClient extends Forwarder<Direct> implements Gossip {
       protocol: PROTOCOL,
       changedAt: Date.now(),
       lastRttMs: undefined,
-      ...(options.worker.isOutbound === true && {
-        outbound: { seed: '', site: '', seenAddress: '', ...(options.worker.isLimited === true && { isLimited: true }) },
-      }),
+      outbound:
+        options.worker.isOutbound === true
+          ? { seed: '', site: '', seenAddress: '', isLimited: options.worker.isLimited || undefined }
+          : undefined,
     })
     this.#gate = options.signatures && new EventGate(options.signatures, name, options.log)
     this.#replyProofs = options.signatures && new ReplyProofs(options.signatures, (member) => this.#isUnableToSign(member))

@@ -18,20 +18,18 @@ export function memberOf(member: SerfMember, changedAt: number): GossipMember {
     tags: Object.fromEntries(tags),
     status,
     isSuspect,
-    ...(status === 'left' && member.isStopped && { isStopped: true }),
+    isStopped: status === 'left' && member.isStopped ? true : undefined,
     incarnation,
     ...(isPolycast ? splitVersions(versions) : { versions: [...versions], protocol: 0 }),
     isPolycast,
     changedAt: Math.round(changedAt),
     lastRttMs,
-    ...(outbound && {
-      outbound: {
-        seed: outbound.seed,
-        site: outbound.site,
-        seenAddress: outbound.seenAddress,
-        ...(outbound.isLimited && { isLimited: true }),
-      },
-    }),
+    outbound: outbound && {
+      seed: outbound.seed,
+      site: outbound.site,
+      seenAddress: outbound.seenAddress,
+      isLimited: outbound.isLimited,
+    },
   }
 }
 
@@ -81,13 +79,13 @@ export function asMember({
     gossipPort: port,
     swarmPort: portOf(tags[POLYCAST_TAG]),
     status: status === 'failed' ? 'dead' : status === 'left' ? 'left' : isSuspect ? 'suspect' : 'alive',
-    ...(isStopped && { isStopped }),
+    isStopped,
     tags: own,
     incarnation,
     // An outbound member chooses its own tags, and can never be a seed.
     isSeed: outbound === undefined && isSeedBy(own),
     protocol,
-    ...(outbound && { outbound }),
+    outbound,
   }
 }
 

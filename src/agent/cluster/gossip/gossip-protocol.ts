@@ -54,7 +54,7 @@ export interface GossipWorkerOptions {
   /** The most outbound members that this node takes as a seed. */
   readonly maxStandingLinks?: number
   /** A retired node looks for no cluster until it is told to join. A `closed` one does not answer other nodes either. */
-  readonly retirement?: 'closed' | 'passive' | undefined
+  readonly retirement?: 'closed' | 'passive'
 }
 
 /** How an attempt to join an address ended. */
@@ -74,14 +74,14 @@ export type OutgoingEvent = Omit<Extract<GossipInput, { type: 'event' }>, 'type'
 export type OutgoingQuery = Omit<Extract<GossipInput, { type: 'query' }>, 'type' | 'query'>
 
 /** An event as it has come. `isRepeat` is set if it has come before, with another proof or without one. */
-export type ArrivedEvent = UserEventRecord & { readonly proof?: Uint8Array | undefined; readonly isRepeat?: true | undefined }
+export type ArrivedEvent = UserEventRecord & { readonly proof?: Uint8Array; readonly isRepeat?: true }
 
 /** A query as it has come. `replyTo` is the address that its answers go to. It has a `serial` if its replies are to be signed. */
 export interface ArrivedQuery extends IncomingQuery, Pick<Query, 'filters' | 'proof'> {
   readonly replyTo: string
   readonly serial?: string
   /** Set for one of Serf's own queries. The worker has made its answer, which only needs a signature. */
-  readonly internal?: { readonly answer: Uint8Array | undefined } | undefined
+  readonly internal?: { readonly answer: Uint8Array | undefined }
 }
 
 /** A reply as it has come. The payload of an acknowledgement is empty, and that of an outcome is still encoded. */
@@ -89,7 +89,7 @@ export interface ArrivedReply {
   readonly type: 'ack' | 'response' | 'outcome'
   readonly from: string
   readonly payload: Uint8Array
-  readonly proof?: ReplyProof | undefined
+  readonly proof?: ReplyProof
 }
 
 /** A member of the previous run, with its address. */

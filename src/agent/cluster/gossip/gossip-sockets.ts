@@ -54,7 +54,7 @@ export interface GossipSocketsOptions {
   readonly port: number
   readonly framing: Framing
   /** Only programs of this user and of root are talked to (`loopback-peers.ts`). */
-  readonly isForOwnUser?: boolean | undefined
+  readonly isForOwnUser?: boolean
   /** The timeout for a whole stream. */
   readonly streamTimeoutMs: number
   readonly maxStreamsIn: number

@@ -34,7 +34,7 @@ export interface UserEventRecord {
   /** Set if the event was sent only to some members. `time` then comes from the Lamport clock of queries. */
   readonly isAimed?: boolean
   /** Its sender, if that is known. In a secured cluster it is the member or the token that has signed it. */
-  readonly sender?: string | undefined
+  readonly sender?: string
 }
 
 /** An event that came without its payload, which could not be fetched. */
@@ -66,7 +66,7 @@ export interface EventOptions {
   /** With true and `to`, members that are away get the event if they are back in time. With false, stopped ones are left out. */
   readonly requiresAll?: boolean
   /** In a secured cluster, the token that signs it. By default this node does. */
-  readonly signer?: Signer | undefined
+  readonly signer?: Signer
 }
 
 /** The report on which members have an event. Serf agents send no receipts and are not counted. */
@@ -93,7 +93,7 @@ export interface QueryOptions {
   /** The default depends on the size of the cluster. */
   readonly timeoutMs?: number
   /** As for an event. */
-  readonly signer?: Signer | undefined
+  readonly signer?: Signer
 }
 
 /** A query that is meant for this node. */

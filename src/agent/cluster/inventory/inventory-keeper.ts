@@ -2,7 +2,7 @@
  * Writes the changes of members into the inventory. Every seed sees all members, so one writer is enough: the first live seed by name.
  * A seed that becomes the writer compares all members with their records, and so makes up for the changes that nobody has written.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../../core/lib/optional-fields.ts'
 import { forEachOf } from '../../../outputs/parallel.ts'
 import { asPolycastError } from '../../../system/errors.ts'
 import { onAbort } from '../../../system/waiting.ts'
@@ -64,7 +64,7 @@ export class InventoryKeeper {
     if (this.#written === undefined) return
     this.#writeUnlisted(this.#written, name).catch(() => undefined)
     const [before, tags] = [this.#written.get(name), this.#givenTags(this.#parts.calls.member(name))]
-    if (before !== undefined && tags !== undefined && !isDeepStrictEqual(tags, before.tags))
+    if (before !== undefined && tags !== undefined && !isSameData(tags, before.tags))
       this.#put(this.#written, name, { ...before, tags }).catch(() => undefined)
   }
 
@@ -124,7 +124,7 @@ export class InventoryKeeper {
       if (disputed !== undefined && isLive(member)) this.#soon(name)
       // A retirement is recorded with some time to spare. Once the machine is gone that is taken off, so that a quick return counts.
       const isRetired = !isExpected(member) && seen.at < (entryOf((await records.read(subjectOf(name))).records).retiredAt ?? -Infinity)
-      if (isRetired || !isDeepStrictEqual(seen, written.get(name))) await this.#put(written, name, seen, isRetired)
+      if (isRetired || !isSameData(seen, written.get(name))) await this.#put(written, name, seen, isRetired)
     })
     await this.#writeUnlisted(written)
   }
@@ -139,7 +139,7 @@ export class InventoryKeeper {
       if (calls.member(name) !== undefined || (before === undefined && !isNew)) continue
       const tags = given ?? (isNew ? (await (tokens ??= tokenTags())).get(token) : undefined) ?? before?.tags ?? {}
       const seen = isNew ? { at, isLive: false, tags } : { ...before!, tags }
-      if (calls.member(name) === undefined && !isDeepStrictEqual(seen, before)) await this.#put(written, name, seen)
+      if (calls.member(name) === undefined && !isSameData(seen, before)) await this.#put(written, name, seen)
     }
   }
 
@@ -156,7 +156,7 @@ export class InventoryKeeper {
     const { calls, clock } = this.#parts
     const now = Math.floor(clock.now())
     const version = calls.agentVersion(member.name) ?? before?.version
-    const facts = { address: member.outbound?.seenAddress ?? member.address, ...(version && { version }), tags: { ...member.tags } }
+    const facts = { address: member.outbound?.seenAddress ?? member.address, version: version || undefined, tags: { ...member.tags } }
     if (isLive(member)) return { at: before?.isLive === true && now - before.at < REFRESH_MS ? before.at : now, isLive: true, ...facts }
     const goneAt = now - Math.round(calls.goneForMs(member.name))
     // A seed that has just started learns of old deaths as if they were new.

@@ -10,7 +10,7 @@ import { z } from 'zod'
 import type { Inferred } from '../../schemas/inferred.ts'
 import { valueOf, type Subject } from '../records/record.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const PREFIX = 'inventory/'
 
 export type Sighting = Inferred<typeof sighting>

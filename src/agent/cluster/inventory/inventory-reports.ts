@@ -23,7 +23,7 @@ const BACKOFF = { firstMs: 5000, maxMs: 600_000 }
 
 /** An empty content id means that the destination has no release. */
 const inUse = z.record(z.string().max(MAX_DEST_CHARACTERS), z.string().max(64))
-const INVENTORY_REPORT = nodeCall('inventory.report', z.object({ clockMs: time, releases: z.exactOptional(inUse) }), nothing)
+const INVENTORY_REPORT = nodeCall('inventory.report', z.object({ clockMs: time, releases: z.optional(inUse) }), nothing)
 
 /** Answers the reports, on a seed. */
 export function serveReports(parts: Parts): void {

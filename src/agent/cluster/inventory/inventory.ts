@@ -33,7 +33,7 @@ const RETIRE_TIMEOUT_MS = 3000
 /** `inventory.retire`: the caller leaves for good. */
 const INVENTORY_RETIRE = nodeCall('inventory.retire', z.object({}), nothing)
 
-const optional = z.exactOptional
+const optional = z.optional
 
 export type InventoryMachine = Inferred<typeof inventoryMachine>
 export const inventoryMachine = z.object({
@@ -192,12 +192,12 @@ export class Inventory {
     return {
       name,
       status: member === undefined ? 'absent' : isUp ? 'alive' : member.status === 'left' ? 'stopped' : 'dead',
-      ...(address !== undefined && at > 0 && { lastHeardAt: at }),
-      ...(address !== undefined && { address }),
-      ...(version !== undefined && { version }),
+      lastHeardAt: address !== undefined && at > 0 ? at : undefined,
+      address,
+      version,
       tags: { ...(isDropped ? (seen ?? member) : member)?.tags },
-      ...(releases && { releases }),
-      ...(clockAheadMs !== undefined && { clockAheadMs }),
+      releases,
+      clockAheadMs,
     }
   }
 }

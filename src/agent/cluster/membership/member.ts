@@ -79,8 +79,8 @@ export function withSeedMark(tags: Readonly<Record<string, string>>, isSeed: boo
 
 /** A change of a node's tags. A tag that is both removed and set ends up set. */
 export interface TagsChange {
-  readonly set?: Readonly<Record<string, string>> | undefined
-  readonly remove?: readonly string[] | undefined
+  readonly set?: Readonly<Record<string, string>>
+  readonly remove?: readonly string[]
 }
 
 /** All tags after a change. */

@@ -133,8 +133,8 @@ export function noLiveMember(selector: Selector, members: readonly Member[], var
   const stopped = stoppedOf(selector, members)
   return fail('selector-empty', {
     selector: shownSelector(selector),
-    ...(variant && { variant }),
-    ...(stopped.length > 0 && { stopped: `; these are stopped: ${listOf(stopped)}` }),
+    variant,
+    stopped: stopped.length > 0 ? `; these are stopped: ${listOf(stopped)}` : undefined,
   })
 }
 

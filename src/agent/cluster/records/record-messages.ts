@@ -25,7 +25,7 @@ const sentRecord = z.object({
   by: nodeName,
   term: bytes,
   stamp: bytes,
-  isPinned: z.exactOptional(z.boolean()),
+  isPinned: z.optional(z.boolean()),
   ageMs: time,
 })
 
@@ -45,9 +45,9 @@ const copyParams = z.object({ subjects: z.array(sentSubject) })
 
 /** The subjects that the replica has no room for, or that the caller may not write. It has taken the others. */
 export type CopyResult = Inferred<typeof copyResult>
-const copyResult = z.object({ refused: z.exactOptional(z.array(subject)) })
+const copyResult = z.object({ refused: z.optional(z.array(subject)) })
 
-const after = z.exactOptional(z.tuple([subject, key]))
+const after = z.optional(z.tuple([subject, key]))
 
 /** `records.read`: one subject, or all of a kind. `after` is the subject and key at which the page before has ended. */
 export type ReadParams = Inferred<typeof readParams>
@@ -58,7 +58,7 @@ const readResult = z.object({
   subjects: z.array(sentSubject),
   hasMore: z.boolean(),
   /** The floor of its kind, where one subject was asked for and is not there. */
-  floor: z.exactOptional(bytes),
+  floor: z.optional(bytes),
 })
 
 /** `records.compare`: the sum of the buckets that both keep. With `isAsking` the called replica also sends its own extra records. */
@@ -71,7 +71,7 @@ const compareParams = z.object({
 
 /** The sum of each bucket there; left out where the two agree. */
 export type CompareResult = Inferred<typeof compareResult>
-const compareResult = z.object({ sums: z.exactOptional(z.array(bytes).length(BUCKETS)) })
+const compareResult = z.object({ sums: z.optional(z.array(bytes).length(BUCKETS)) })
 
 /** `records.sums`: the sums of these subjects there, in the same order. */
 const sumsParams = z.object({ subjects: z.array(subject) })

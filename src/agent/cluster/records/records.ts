@@ -298,7 +298,7 @@ export class Records {
     const records = ownerFirst(new Map(changes.map((change) => [change.key, change])).values()).map(({ key, value, isPinned }) => {
       const stamp = Math.max(least, stampAfter(held?.get(key)?.stamp ?? 0))
       const text = value === undefined ? '' : JSON.stringify(value)
-      return { key, value: text, by: calls.selfName, term, stamp, at: time.now(), ...(isPinned === true ? { isPinned } : {}) }
+      return { key, value: text, by: calls.selfName, term, stamp, at: time.now(), isPinned: isPinned || undefined }
     })
     mustFit(subject, records)
     this.#saw(subject, highestStamp(records))

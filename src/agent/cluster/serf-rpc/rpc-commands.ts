@@ -16,10 +16,10 @@ import type { KeyReport } from '../gossip/gossip-schemas.ts'
 
 /** The result of a command. If the response has a body and `reply` is missing, a zero value is sent: clients always wait for a body. */
 interface Outcome<Reply> {
-  readonly error?: string | undefined
+  readonly error?: string
   readonly reply?: Reply
   /** Runs after the response was sent. */
-  readonly begin?: (() => void) | undefined
+  readonly begin?: () => void
 }
 
 interface Row<Request, Reply> {

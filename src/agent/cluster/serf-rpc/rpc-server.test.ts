@@ -406,7 +406,7 @@ test('the server survives any input', async (t) => {
 
 test('requests that come in one packet, or byte by byte, are answered in their order', async (t) => {
   const client = await (await open(t)).connect()
-  const both = [
+  const both: Value[] = [
     { Command: 'get-coordinate', Seq: 70 },
     { Node: 'a' },
     { Command: 'members', Seq: 71 },

@@ -34,11 +34,11 @@ const NAME = /^[A-Za-z0-9._-]{1,128}$/
 /** Everything that a node needs to be a member. */
 export interface Enrolment {
   /** PEM, followed by the bridges to earlier authorities. Absent if the node's present certificate is new enough. */
-  readonly certificate?: string | undefined
+  readonly certificate?: string
   readonly state: SignedState
   readonly seeds: readonly SeedPlace[]
   /** Sent only to seeds, PEM. */
-  readonly authorityKey?: string | undefined
+  readonly authorityKey?: string
 }
 
 /** A machine that comes with a token. */
@@ -49,25 +49,25 @@ export interface Application {
   /** The hash of the public key that the machine used in the handshake. */
   readonly keyHash: string
   /** The name in an earlier certificate of this cluster, if the machine has shown one. */
-  readonly certifiedName?: string | undefined
+  readonly certifiedName?: string
   /** When that certificate was issued, ms since 1970. */
-  readonly certifiedAt?: number | undefined
+  readonly certifiedAt?: number
   /** The machine is a plain member already. Only a seed token changes anything for it, so no other token is checked or used up. */
-  readonly isMember?: boolean | undefined
+  readonly isMember?: boolean
   /** Set if the machine is a limited member already. If it shows no token, the answer has the tags that a seed has given it since. */
-  readonly limited?: LimitedMember | undefined
+  readonly limited?: LimitedMember
   /** The machine is to be an outbound member, so a seed token is refused. */
-  readonly isOutbound?: boolean | undefined
+  readonly isOutbound?: boolean
 }
 
 /** The optional parts of a member's request for renewal. */
 export interface RenewalWish {
   /** The addresses and names under which its API is called. */
-  readonly hosts?: readonly string[] | undefined
+  readonly hosts?: readonly string[]
   /** The secret of a join token that its operator has given. */
-  readonly secret?: string | undefined
+  readonly secret?: string
   /** The machine is to be an outbound member, so a seed token is refused. */
-  readonly isOutbound?: boolean | undefined
+  readonly isOutbound?: boolean
 }
 
 /** The certificate of a machine that takes a new name and a new key, PEM, and `formerText` signed by its former key, base64. */
@@ -132,7 +132,7 @@ export class Issuer {
    * self-made or an earlier one of this cluster. Errors: those of `admit`, not-a-seed.
    */
   async join(
-    request: { secret: string; wish: string; shown: X509Certificate; address: string; isOutbound?: boolean; former?: Former | undefined },
+    request: { secret: string; wish: string; shown: X509Certificate; address: string; isOutbound?: boolean; former?: Former },
     admit: Admit,
   ): Promise<Enrolment> {
     const { secret, wish, shown, address, isOutbound, former } = request

@@ -63,9 +63,9 @@ export interface Applicant {
   /** PEM, if the machine has an earlier certificate of this cluster. */
   readonly certificate?: string
   /** The secrets of a machine that takes a new name and a new key. It keeps the rights of its former name. */
-  readonly former?: Pick<TrustMaterial, 'certificate' | 'key'> | undefined
+  readonly former?: Pick<TrustMaterial, 'certificate' | 'key'>
   /** The machine is to be an outbound member, so a seed token is refused. */
-  readonly isOutbound?: boolean | undefined
+  readonly isOutbound?: boolean
 }
 
 /**
@@ -119,8 +119,8 @@ export interface ReachAnswer extends ReachTrial {
   /** Whether that member has shown a seed's certificate. */
   readonly isSeed: boolean
   /** The source address of this machine's connection, as that member sees it. */
-  readonly seenAddress?: string | undefined
-  readonly knowsOutbound?: true | undefined
+  readonly seenAddress?: string
+  readonly knowsOutbound?: true
 }
 
 /**
@@ -150,10 +150,10 @@ export interface Introduction {
   /** How far the other end's clock is ahead of this machine's. */
   readonly aheadMs: number
   /** The source address of this machine's connection, as the other end sees it. */
-  readonly seenAddress?: string | undefined
+  readonly seenAddress?: string
   /** `itsFault` is why this machine rejects the other end's certificate. `ownFault` is why the other end rejects this machine's. */
-  readonly itsFault?: PolycastError | undefined
-  readonly ownFault?: PolycastError | undefined
+  readonly itsFault?: PolycastError
+  readonly ownFault?: PolycastError
 }
 
 /** Introduces this machine to any member, and changes nothing. Undefined if no agent of a secured cluster answers. */

@@ -60,8 +60,8 @@ export type EnrolmentRequest =
       readonly type: 'join'
       readonly secret: string
       readonly name: string
-      readonly isOutbound?: boolean | undefined
-      readonly former?: Former | undefined
+      readonly isOutbound?: boolean
+      readonly former?: Former
     }
   | ({ readonly type: 'renew' } & RenewalWish)
   | { readonly type: 'state' }

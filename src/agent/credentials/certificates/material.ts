@@ -31,19 +31,19 @@ export interface Identity extends TokenLimits {
   readonly role: Role
   readonly serial: string
   /** For a member: the tags that its join token has set. The member cannot change them. */
-  readonly tags?: Readonly<Record<string, string>> | undefined
+  readonly tags?: Readonly<Record<string, string>>
   /** Set for a limited member. It has no other tags than those above. */
-  readonly memberLimits?: MemberLimits | undefined
+  readonly memberLimits?: MemberLimits
 }
 
 /** The limits of an access token. Its certificate holds them. Those of topics and streams are for the role `live`. */
 export interface TokenLimits extends LiveLimits {
   /** For the role `deliver`: the allowed receivers (a selector) and destination directories. Undefined allows all. */
-  readonly to?: string | undefined
-  readonly destinations?: readonly string[] | undefined
+  readonly to?: string
+  readonly destinations?: readonly string[]
   /** For a token with one of these two: the users and groups that it may give files to, and the catalog's names that it may deliver. */
-  readonly owners?: readonly string[] | undefined
-  readonly contents?: readonly string[] | undefined
+  readonly owners?: readonly string[]
+  readonly contents?: readonly string[]
 }
 
 /** The roles that have limits, with their fields. `limited` stands for a limited member, whose role is `node`. */

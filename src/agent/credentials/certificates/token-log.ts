@@ -12,19 +12,19 @@ export interface MadeToken {
   readonly id: string
   readonly role: Role
   /** The name that the bearer gets, regardless of the name that it asks for. */
-  readonly name?: string | undefined
+  readonly name?: string
   /** How many machines may join with it; any number by default. */
-  readonly uses?: number | undefined
+  readonly uses?: number
   /** Its machines may take the names of this group's machines that are gone. */
-  readonly group?: string | undefined
+  readonly group?: string
   /** The tags that its machines get, and cannot change. */
-  readonly tags?: Readonly<Record<string, string>> | undefined
+  readonly tags?: Readonly<Record<string, string>>
   /** Set if its machines are limited members. */
-  readonly memberLimits?: MemberLimits | undefined
+  readonly memberLimits?: MemberLimits
   /** Its machine gets only the limits and tags above, and keeps none that its name had. */
-  readonly resetsRights?: boolean | undefined
+  readonly resetsRights?: boolean
   /** The hash of the authority that it depends on. Tokens of earlier versions lack it. */
-  readonly authority?: string | undefined
+  readonly authority?: string
   /** Ms since 1970. */
   readonly createdAt: number
   readonly expiresAt: number
@@ -47,7 +47,7 @@ export interface ListedToken extends MadeToken {
 /** A line of the file. */
 export interface TokenEntry {
   readonly made: MadeToken
-  readonly hash?: string | undefined
+  readonly hash?: string
   /** The machines that have joined with it already. */
   readonly usedBy?: readonly string[]
 }

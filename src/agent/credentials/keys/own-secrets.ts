@@ -14,7 +14,7 @@ const SECRETS = /^(?:trust|api-token)/
 export async function refuseSecretSources(
   dataDirectory: string,
   path: string,
-  order: { readonly sources?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined },
+  order: { readonly sources?: readonly string[]; readonly exclude?: readonly string[] },
 ): Promise<void> {
   const { sources, exclude = [] } = order
   for (const source of pathsOf(path, sources && { sources })) {

@@ -15,16 +15,16 @@ export type Service = (typeof SERVICES)[number]
 
 /** Patterns of topics and streams. Undefined allows none. */
 export interface LiveLimits {
-  readonly publish?: readonly string[] | undefined
-  readonly subscribe?: readonly string[] | undefined
-  readonly sendStreams?: readonly string[] | undefined
-  readonly playStreams?: readonly string[] | undefined
+  readonly publish?: readonly string[]
+  readonly subscribe?: readonly string[]
+  readonly sendStreams?: readonly string[]
+  readonly playStreams?: readonly string[]
 }
 
 export type LiveAction = keyof LiveLimits
 
 export interface MemberLimits extends LiveLimits {
-  readonly services?: readonly Service[] | undefined
+  readonly services?: readonly Service[]
 }
 
 /** A limited member as its seed knows it. */

@@ -59,7 +59,7 @@ test('a gated file that the cluster has goes only to a client whose token the hu
   bed.supply.blobs.set(`sha256:${DIGEST}`, WEIGHTS)
   const good = { headers: { authorization: 'Bearer good' } }
   await bed.ask(bed.atCommit, { ...good, ...HEAD })
-  for (const headers of [{}, { authorization: 'Bearer other' }])
+  for (const headers of [{}, { authorization: 'Bearer other' }] as Record<string, string>[])
     assert.equal((await bed.ask(bed.atCommit, { headers })).headers['x-error-code'], 'GatedRepo')
   assert.ok((await bed.ask(bed.atCommit, good)).body.equals(WEIGHTS))
   assert.equal(bed.supply.orders[0]!.isPublic, false)

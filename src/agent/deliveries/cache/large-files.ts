@@ -255,7 +255,7 @@ export class LargeFiles {
       version,
       isForCache: true,
       size: totalBytes,
-      ...(source && { source }),
+      source,
       isPublic: isPublic(exchange),
       key: (reading) => this.#keyOf(exchange, file, reading),
     }

@@ -21,7 +21,7 @@ import { hubFileOf } from './hub.ts'
 export interface Question {
   readonly method: 'GET' | 'HEAD' | 'POST'
   readonly headers: RequestHeaders
-  readonly body?: Buffer | undefined
+  readonly body?: Buffer
   /** End at the hub's description of a large file, without following it to the CDN. */
   readonly endsAtHubFile?: boolean
   /** Also follow the redirects that a client could follow through the cache. */
@@ -78,7 +78,7 @@ export class UpstreamClient {
     const unlisten = onAbort(signal, () => failed.abort(signal.reason))
     const client = clientFor(target.url, { ...this.#source, connections }, failed.signal)
     const { method, body } = question
-    const length = body === undefined ? {} : { 'content-length': String(body.length) }
+    const length: Record<string, string> = body === undefined ? {} : { 'content-length': String(body.length) }
     const askAt = (url: URL): Promise<HttpAnswer> =>
       getOnce(client, method, url, { ...headersAt(url, target, question.headers), ...length }, body)
     let hubHeaders: IncomingHttpHeaders = {}

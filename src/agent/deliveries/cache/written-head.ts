@@ -26,7 +26,7 @@ export const writtenHead = z.object({
 /** A `NamedFile`. */
 export const namedFile = z.object({
   digest: z.string().regex(/^(?:sha256|blake3):[0-9a-f]{64}$/),
-  version: z.exactOptional(z.string()),
+  version: z.optional(z.string()),
   totalBytes: bytes,
 })
 
@@ -40,5 +40,5 @@ export function writeHead({ answer, hubHeaders, next }: UpstreamAnswer): Written
 export function readHead(head: WrittenHead, body: Answer['body'], discard: () => void = () => undefined): UpstreamAnswer {
   const { url, status, hubHeaders, next } = head
   const answer = { url: new URL(url), status, headers: head.headers as Answer['headers'], body, discard }
-  return { answer, hubHeaders: hubHeaders as Answer['headers'], ...(next !== undefined && { next: new URL(next) }) }
+  return { answer, hubHeaders: hubHeaders as Answer['headers'], next: next === undefined ? undefined : new URL(next) }
 }

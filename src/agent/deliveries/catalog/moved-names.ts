@@ -97,7 +97,7 @@ export class Names {
     }
     const told = (before: VersionedRecord | undefined): NameChange => {
       const earlier = contentOf(before)
-      return { name, ...(contentId === undefined ? {} : { contentId }), ...(earlier === undefined ? {} : { before: earlier }) }
+      return { name, contentId, before: earlier }
     }
     if (decisions !== undefined) {
       const next = (before: VersionedRecord | undefined): VersionedRecord => {

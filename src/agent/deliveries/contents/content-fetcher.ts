@@ -44,7 +44,7 @@ export interface AcquireOptions extends Allowing {
   readonly since?: number
   readonly priority?: Priority
   /** Given if the order has a token. */
-  readonly signUrl?: SignUrl | undefined
+  readonly signUrl?: SignUrl
   readonly signal: AbortSignal
   /** The store keeps the content until this aborts. */
   readonly keptUntil?: AbortSignal

@@ -7,6 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { isLoopback } from '../../../system/network/addresses.ts'
 import { beyondLimits } from '../../credentials/rights/member-limits.ts'
 import { within } from '../../../system/waiting.ts'
@@ -46,7 +47,7 @@ export interface Opened extends LeftOut {
   /** The content is not for every member. */
   readonly isPrivate?: boolean
   /** The rights at its source, if the content was found by its id and is not public. */
-  readonly rights?: SourceRights | undefined
+  readonly rights?: SourceRights
 }
 
 interface IdOptions {
@@ -56,9 +57,9 @@ interface IdOptions {
   /** This node asks as the owner of a URL or as a standby, and hands the ticket on. */
   readonly isForSource?: boolean
   /** As `ProviderOptions.forMember`. */
-  readonly forMember?: string | undefined
+  readonly forMember?: string
   /** The members to ask. Default: all live members, seeds first. */
-  readonly among?: readonly Member[] | undefined
+  readonly among?: readonly Member[]
   readonly signal: AbortSignal
 }
 
@@ -102,11 +103,11 @@ interface Parts extends Pick<Node, 'calls' | 'clock' | 'time' | 'log' | 'isSecur
   readonly listings: Listings
   readonly urlResolver: UrlResolver
   readonly transfers: Transfers
-  readonly mayHave?: MayHave | undefined
-  readonly memberReads?: MemberReads | undefined
+  readonly mayHave?: MayHave
+  readonly memberReads?: MemberReads
 }
 
-type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal; readonly signUrl?: SignUrl | undefined }
+type UrlOptions = Freshness & { readonly avoid: Set<string>; readonly signal: AbortSignal; readonly signUrl?: SignUrl }
 
 /** Finds the provider of a content, and answers the members that look for one. */
 export class ContentLocator {
@@ -211,7 +212,7 @@ export class ContentLocator {
 
   /** Finds a member that has a whole content: first among the likely ones, then among all. Never rejects. */
   async holderOf(id: string, likely: readonly Member[], options: Partial<IdOptions> = {}): Promise<Holder | undefined> {
-    const all = { avoid: new Set<string>(), isWhole: true, signal: this.#parts.closing, ...options }
+    const all = { avoid: new Set<string>(), isWhole: true, signal: this.#parts.closing, ...defined(options) }
     try {
       const found = (await this.id(id, { ...all, among: likely })) ?? (await this.id(id, all))
       return found?.provider && { name: found.provider.name, ticket: found.ticket }
@@ -290,15 +291,15 @@ export class ContentLocator {
     await this.#parts.publisher.awake()
     const params: OpenParams = {
       url,
-      ...(Object.keys(headers).length > 0 ? { headers } : {}),
+      headers: Object.keys(headers).length > 0 ? headers : undefined,
       key,
-      ...(options.signUrl && { signed: options.signUrl(url) }),
-      ...(options.isFresh ? { fresh: true } : {}),
-      ...(options.mayBeStale ? { staleIfError: true } : {}),
-      ...(options.isForDelivery === true && { isForDelivery: true }),
+      signed: options.signUrl && options.signUrl(url),
+      fresh: options.isFresh ? true : undefined,
+      staleIfError: options.mayBeStale ? true : undefined,
+      isForDelivery: options.isForDelivery || undefined,
       ageMs: Math.max(0, this.#parts.time.now() - options.since),
-      ...(kindOf(url).lister !== undefined ? { takesRules: true } : {}),
-      ...(options.avoid.size === 0 ? {} : { avoid: [...options.avoid].slice(-MAX_AVOIDED) }),
+      takesRules: kindOf(url).lister && true,
+      avoid: options.avoid.size === 0 ? undefined : [...options.avoid].slice(-MAX_AVOIDED),
     }
     // The owner chooses the bytes, and a member can call itself a seed in gossip. So its certificate is checked.
     const { calls, isSecured: needsSeedRole } = this.#parts

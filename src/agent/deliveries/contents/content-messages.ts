@@ -18,29 +18,29 @@ export const MAX_AVOIDED = 16
 /** `content.open`: lets the caller fetch a content. An owner that lacks a URL's content starts to read it. An unknown id gives null. */
 export type OpenParams = Inferred<typeof openParams>
 const openParams = z.object({
-  url: z.exactOptional(z.string().max(8192)),
-  headers: z.exactOptional(z.record(z.string().max(256), z.string().max(16 * 1024))),
+  url: z.optional(z.string().max(8192)),
+  headers: z.optional(z.record(z.string().max(256), z.string().max(16 * 1024))),
   /** Read the whole source, even if it says that nothing has changed. */
-  fresh: z.exactOptional(z.boolean()),
+  fresh: z.optional(z.boolean()),
   /** The key of the source, if it cannot be derived from the URL. */
   key: z.string().max(8192).optional(),
   /** Accept the last known content if the source cannot be reached. */
-  staleIfError: z.exactOptional(z.boolean()),
+  staleIfError: z.optional(z.boolean()),
   /** See `Freshness`. An owner before 0.7.0 ignores it. */
-  isForDelivery: z.exactOptional(z.boolean()),
+  isForDelivery: z.optional(z.boolean()),
   /** The age of the order, ms. Any answer that the source gave since then serves it. */
-  ageMs: z.exactOptional(time),
+  ageMs: z.optional(time),
   /** Members that have failed to give the URL's content to the caller. */
-  avoid: z.exactOptional(z.array(nodeName).max(MAX_AVOIDED)),
+  avoid: z.optional(z.array(nodeName).max(MAX_AVOIDED)),
   /** Asks for a prefix's rules, which the caller passes on to the receivers. */
-  takesRules: z.exactOptional(z.boolean()),
+  takesRules: z.optional(z.boolean()),
   /** The signature of the order's token over the URL. See `MemberReads`. */
-  signed: z.exactOptional(z.unknown()),
-  id: z.exactOptional(idText),
+  signed: z.optional(z.unknown()),
+  id: z.optional(idText),
   /** A seed asks for the id as the owner of a URL whose source has named this content, or as the standby of its delivery. */
-  isForSource: z.exactOptional(z.boolean()),
+  isForSource: z.optional(z.boolean()),
   /** A seed asks with the rights of this member alone. Version 0.6.0 ignores it. */
-  forMember: z.exactOptional(nodeName),
+  forMember: z.optional(nodeName),
 })
 
 export type OpenResult = NonNullable<Inferred<typeof openResult>>
@@ -48,20 +48,20 @@ const openResult = z.nullable(
   z.object({
     ticket,
     /** Known once the source was read to its end. */
-    contentId: z.exactOptional(hex),
-    totalBytes: z.exactOptional(bytes),
+    contentId: z.optional(hex),
+    totalBytes: z.optional(bytes),
     /** The owner asked the source of the URL. */
-    isCurrent: z.exactOptional(z.boolean()),
+    isCurrent: z.optional(z.boolean()),
     /** The content is not for every member: the caller must not give it to others by its id. */
-    isPrivate: z.exactOptional(z.boolean()),
+    isPrivate: z.optional(z.boolean()),
     /** For an id: who could read the content at its source. An agent of 0.6.0 does not tell. */
-    rights: z.exactOptional(sourceRights),
+    rights: z.optional(sourceRights),
     /** The member that issued the ticket, if the owner of the URL does not have the content itself. */
-    holder: z.exactOptional(nodeName),
+    holder: z.optional(nodeName),
     /** Warnings for the user, one sentence each. */
-    warnings: z.exactOptional(z.array(z.string().max(20_000)).max(128)),
+    warnings: z.optional(z.array(z.string().max(20_000)).max(128)),
     /** For the paths that a prefix itself leaves out. */
-    rules: z.exactOptional(rules),
+    rules: z.optional(rules),
   }),
 )
 

@@ -37,7 +37,7 @@ const pinParams = z.object({
   totalBytes: bytes,
   giver: nodeName,
   isPrivate: z.boolean(),
-  rights: z.exactOptional(sourceRights),
+  rights: z.optional(sourceRights),
 })
 const CONTENT_PIN = nodeCall('content.pin', pinParams, nothing)
 const CONTENT_UNPIN = nodeCall('content.unpin', z.object({ contentId: hex }), nothing)
@@ -73,7 +73,7 @@ export class ContentPins {
   async pin(id: string, copies: number, signal: AbortSignal): Promise<Copies> {
     const { calls, records, locator } = this.#parts
     const { ticket, known, provider, isPrivate = false, rights } = locator.withRights(await this.findWhole(id, signal))
-    const params = { ticket, ...known, giver: provider?.name ?? calls.selfName, isPrivate, ...(rights && { rights }) }
+    const params = { ticket, ...known, giver: provider?.name ?? calls.selfName, isPrivate, rights }
     const candidates = rendezvousOrder(records.replicas.all(), known.contentId).toSorted((a, b) => Number(b.isSeed) - Number(a.isSeed))
     const members: string[] = []
     const reasons = candidates.length < copies ? [`the cluster has ${candidates.length} live replicas`] : []

@@ -44,19 +44,19 @@ export interface Publication extends LeftOut {
 /** How a file or directory is published. */
 export interface PathOptions extends Allowing {
   /** The content's name; by default its base name. */
-  readonly name?: string | undefined
+  readonly name?: string
   /** How the receivers will place the content. Some placings need more information about a directory. */
-  readonly placing?: Placing | undefined
-  readonly choice?: SourceChoice | undefined
+  readonly placing?: Placing
+  readonly choice?: SourceChoice
   /** Set if the source may disappear once it has been read, so that the store needs its own copy. */
-  readonly isKept?: boolean | undefined
-  readonly isFresh?: boolean | undefined
+  readonly isKept?: boolean
+  readonly isFresh?: boolean
   /** Set if the store may drop the content once a later version of the path was sent. */
-  readonly isReplaceable?: boolean | undefined
+  readonly isReplaceable?: boolean
   /** Set where the path may have changed since it was ordered. */
-  readonly again?: ReadingAgain | undefined
+  readonly again?: ReadingAgain
   /** See `PublishOptions`. */
-  readonly priority?: Priority | undefined
+  readonly priority?: Priority
   /** Ends a wait for memory. */
   readonly signal?: AbortSignal
 }
@@ -134,7 +134,7 @@ export class ContentPublisher {
     const known = knownId === undefined ? undefined : await this.complete(knownId)
     if (known !== undefined) return this.ofContent({ ...known, name })
     const directory = before === undefined && !isRead ? this.#parts.known.knownPath(path) : undefined
-    const input = { path, hasTimes: placing?.times === true, choice, allow, ...(isKept ? { isKept } : {}), ...(isFresh ? { isFresh } : {}) }
+    const input = { path, hasTimes: placing?.times === true, choice, allow, isKept: isKept || undefined, isFresh: isFresh || undefined }
     // A write through mmap can keep the stamp, so that of a file with a writer is not recorded.
     const isOpen = before !== undefined && allows(options, 'source-open') && (await isWritten(path))
     const changed = await this.#publishSteady(input, name, directory?.stamp, options)
@@ -157,7 +157,7 @@ export class ContentPublisher {
 
   /** Publishes a temporary file. The content is copied into the store, and the path is not remembered. Errors: path-…. */
   passing(path: string, name: string, isForImages = false): Promise<Publication> {
-    return this.#publish({ path, isKept: true }, { name, ...(isForImages && { isForImages }) })
+    return this.#publish({ path, isKept: true }, { name, isForImages: isForImages || undefined })
   }
 
   /**
@@ -265,7 +265,7 @@ export class ContentPublisher {
         return await this.#publishIfChanged(
           reading === 1 && again === undefined ? input : { ...input, orderedAt },
           held,
-          { name, priority, ...(isReplaceable === true && { sentFrom: input.path }) },
+          { name, priority, sentFrom: isReplaceable === true ? input.path : undefined },
           signal,
         )
       } catch (error) {

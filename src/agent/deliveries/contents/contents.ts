@@ -24,11 +24,11 @@ export interface ContentsOptions {
   /** In a secured cluster: decides which members may fetch a content. */
   readonly mayHave: MayHave | undefined
   /** In a secured cluster: decides which URLs a seed reads for members. */
-  readonly memberReads?: MemberReads | undefined
+  readonly memberReads?: MemberReads
   /** The agent's default S3 store and its connection settings. */
   readonly s3: S3Settings | undefined
   /** Without them, updates of files travel as chunks. */
-  readonly updates?: UpdateOptions | undefined
+  readonly updates?: UpdateOptions
 }
 
 export class Contents {

@@ -12,9 +12,9 @@ export interface KnownName {
 /** The parts of a source that its content lacks. */
 export interface LeftOut {
   /** The parts that could not be delivered and why, one sentence each. */
-  readonly warnings?: readonly string[] | undefined
+  readonly warnings?: readonly string[]
   /** The rules of a prefix's ignore file, and one for each archived object. Receivers need them to spare those paths. */
-  readonly rules?: readonly string[] | undefined
+  readonly rules?: readonly string[]
 }
 
 /** A thing to remember: which content a URL, a digest or a path stands for. */

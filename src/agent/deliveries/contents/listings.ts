@@ -39,7 +39,7 @@ export class Listings {
     const lister = await this.listerOf(url)
     // Under any other key, the last reading may have had a URL of its own that worked only once. The signatures of S3 last for a time.
     const isReusable = keyOf(source) === url || url.endsWith(AS_STORED)
-    if (lister === undefined) return { url, isReusable, ...(Object.keys(headers).length > 0 && { headers }) }
+    if (lister === undefined) return { url, isReusable, headers: Object.keys(headers).length > 0 ? headers : undefined }
     const key = unsignedUrl(url)
     const { input, warnings, rules } = await this.#turns.run(key, () => lister.list(source, held, isFresh))
     if (warnings.length + rules.length === 0) this.#leftOut.delete(key)

@@ -1,4 +1,5 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { allows } from '../../../core/lib/hazards/hazard-table.ts'
 import { fail, withDamage } from '../../../system/errors.ts'
 import { refuseOpenFile } from '../../transfer/sources/open-sources.ts'
@@ -25,9 +26,9 @@ export interface ProviderOptions extends Omit<PathOptions, 'isFresh'> {
   /** This node hands the ticket on, and need not be among those who may have the content. Holders accept that only from seeds. */
   readonly isForSource?: boolean
   /** A content that is named by its id is taken only from a node that would give it to this member. */
-  readonly forMember?: string | undefined
+  readonly forMember?: string
   /** Given if the order has a token. */
-  readonly signUrl?: SignUrl | undefined
+  readonly signUrl?: SignUrl
   readonly signal: AbortSignal
 }
 
@@ -41,7 +42,7 @@ export async function findProvider(
   options: ProviderOptions,
 ): Promise<Opened & { readonly source?: UrlSource }> {
   const { avoid = new Set<string>(), signal, choice, placing, signUrl } = options
-  const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...options.freshness }
+  const freshness = { isFresh: false, mayBeStale: false, since: time.now(), ...defined(options.freshness) }
   if (source.kind === 'path') {
     const publication = await publisher.path(source.path, { ...options, isFresh: freshness.isFresh })
     // The order has waited for a writer, but one may have come since. The reading cannot tell, because it skips a file that is known.

@@ -49,7 +49,7 @@ test('credentials of a URL become a header, those of a malformed one are not sho
 })
 
 test('headers that HTTP does not allow are refused without being shown', () => {
-  for (const headers of [{ 'a b': 'x' }, { a: 'secret\r\nx: y' }, { a: 'secret'.repeat(5000) }]) {
+  for (const headers of [{ 'a b': 'x' }, { a: 'secret\r\nx: y' }, { a: 'secret'.repeat(5000) }] as Record<string, string>[]) {
     assert.throws(
       () => parseGetSource('http://h/', headers),
       (error) => isPolycastError(error, 'usage') && !error.message.includes('secret'),

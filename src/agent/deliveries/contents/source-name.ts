@@ -79,7 +79,7 @@ export function withoutHeaders(source: SourceName): RecordedSource {
   const hasHeaders = Object.keys(headers).length > 0 || credentials !== undefined || hasQuery(source.url)
   // Only a source that can be read again needs its key, which may be another URL with a query.
   const key = hasHeaders ? undefined : source.key
-  return { kind, url, hasHeaders, ...(key === undefined ? {} : { key }), ...(source.s3 === undefined ? {} : { s3 }), ...(hub && { hub }) }
+  return { kind, url, hasHeaders, key, s3: source.s3 && s3, hub }
 }
 
 /** Whether the text can be a content id or a prefix of one. */

@@ -7,8 +7,8 @@ import type { Inferred } from '../../schemas/inferred.ts'
 
 export type SourceRights = Inferred<typeof sourceRights>
 export const sourceRights = z.object({
-  mode: z.exactOptional(z.int().min(0).max(0o755).describe('the bits of the file or directory itself, if they kept some users out')),
-  isPrivate: z.exactOptional(z.literal(true).describe('the source had credentials, so all entries are for their owner alone')),
+  mode: z.optional(z.int().min(0).max(0o755).describe('the bits of the file or directory itself, if they kept some users out')),
+  isPrivate: z.optional(z.literal(true).describe('the source had credentials, so all entries are for their owner alone')),
 })
 
 /** The part of the ledger that has the notes. */

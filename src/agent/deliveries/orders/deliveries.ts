@@ -80,12 +80,12 @@ export interface DeliveriesOptions {
   /** The members that multicast reaches; by default none. */
   multicast?: MulticastReach
   /** Signs and checks orders in a secured cluster. */
-  guard?: OrderGuard | undefined
+  guard?: OrderGuard
   /** The client of etcd, if the option catalog names one. */
-  decisions?: Decisions | undefined
+  decisions?: Decisions
   login?: ReceivingParts['login']
   /** Releases that were ordered before this cluster began. */
-  earlierReleases?: (() => History) | undefined
+  earlierReleases?: () => History
 }
 
 const DEFAULT_CALL_TIMEOUT_MS = 10_000

@@ -11,7 +11,7 @@ import { sourceRights } from '../contents/source-rights.ts'
 
 export type { DeliveryMember, Receipt } from './receipt-fields.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string()
 const time = z.number().describe('milliseconds since 1970')
 const notice = text.describe('a sentence for a person: why it is waiting, or that it has no copy')

@@ -3,90 +3,24 @@
  * calls about contents.
  */
 import { z } from 'zod'
-import { isAmount } from '../../../core/lib/amount.ts'
-import type { OrderSignature } from '../../security/access/signed-order.ts'
 import type { Ticket } from '../../transfer/data-plane/data-plane.ts'
-import type { FileAttributes, Placing } from '../../transfer/data-plane/output-request.ts'
-import {
-  bytes,
-  differenceMode,
-  errorBody,
-  hex,
-  nodeName,
-  nothing,
-  priority,
-  rules,
-  ticket,
-  time,
-  tokenShown,
-} from '../../cluster/calls/call-fields.ts'
+import { bytes, errorBody, hex, nodeName, nothing, priority, ticket, time, tokenShown } from '../../cluster/calls/call-fields.ts'
 import { receipt } from './receipt-fields.ts'
 import type { ToldLead } from '../../../core/delivery/lead.ts'
 import { MAX_LINE_CHARACTERS } from '../releases/output-lines.ts'
-import { steps } from './rolling/steps.ts'
+import { deliveryId, offeredTerms, orderSignature } from './order-schema.ts'
 import { readingNeeds } from './order-needs.ts'
 import { yielding } from './yielding-fields.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../schemas/inferred.ts'
 
-export const deliveryId = z.string().min(1).max(128)
 const path = z.string().max(4096)
 export const MAX_LINES_A_CALL = 100
 
 /** Every offer has a ticket. An undo and an image pull have this one, which nobody uses. */
 export const NO_TICKET: Ticket = { swarmId: '0'.repeat(64), trackers: ['none'], name: '' }
 
-/** The fields of a placing that a client chooses. */
-export const placingFields = {
-  mode: z.exactOptional(
-    z
-      .string()
-      .regex(/^[0-7]{3,4}$/)
-      .describe("permission bits in octal, such as 0640, instead of the source's"),
-  ),
-  owner: z.exactOptional(z.string().min(1).max(256).describe('user name or number of the receiving machines')),
-  group: z.exactOptional(z.string().min(1).max(256).describe('group name or number of the receiving machines')),
-  times: z.exactOptional(z.boolean().describe('everything keeps the time of change that it has at the source')),
-  delete: z.exactOptional(z.boolean().describe('a directory loses everything that the source lacks, not only files of earlier deliveries')),
-  replace: z.exactOptional(z.boolean().describe('a directory is replaced whole, in one step')),
-  maxDelete: z.exactOptional(
-    z.string().max(16).describe('a member that would remove more files than this number or share, such as 10%, changes nothing'),
-  ),
-}
-
-export const placing: z.ZodType<Placing> = z.object({
-  ...placingFields,
-  maxDelete: z.exactOptional(z.string().refine(isAmount)),
-  spare: z.exactOptional(rules),
-  dryRun: z.exactOptional(z.literal(true)),
-  allow: z.exactOptional(z.array(z.string().max(64)).max(256).readonly()),
-  sourceId: z.exactOptional(z.string().max(64)),
-  typedName: z.exactOptional(z.string().regex(/^[^/]{1,255}\/?$/)),
-  hasSlash: z.exactOptional(z.literal(true)),
-  unshared: z.exactOptional(z.array(z.string().max(4096)).max(256).readonly()),
-  hasNoModes: z.exactOptional(z.literal(true)),
-  isPrivate: z.exactOptional(z.literal(true)),
-} satisfies Record<Exclude<keyof Placing, 'isUnprivileged'>, z.ZodType>)
-
-export const fileAttributes: z.ZodType<FileAttributes> = z.object({
-  mode: z.number().int().min(0).max(0o1777),
-  modifiedAtMs: z.number().min(Number.MIN_SAFE_INTEGER).max(Number.MAX_SAFE_INTEGER),
-  hasSeveralSources: z.exactOptional(z.literal(true)),
-})
-
 export const toldLead: z.ZodType<ToldLead> = z.object({ origin: nodeName, term: z.int().min(1) })
-
-/** In a secured cluster: the signer of an order, and the signed terms. */
-export const orderSignature: z.ZodType<OrderSignature> = z.object({
-  selector: z.string().max(64 * 1024),
-  here: z.exactOptional(z.boolean()),
-  content: z.exactOptional(hex),
-  at: time,
-  certificate: z.string().max(8192),
-  signature: z.string().max(256),
-  checksSignature: z.exactOptional(z.string().max(256)),
-  bridges: z.exactOptional(z.array(z.string().max(8192)).max(8)),
-})
 
 /**
  * `content.limit`: sets the rate and the priority at which the called node sends a content, for `forMs`. A rate of 0 is no limit.
@@ -97,7 +31,7 @@ const limitParams = z.object({
   id: z.string().min(1).max(64),
   swarmId: hex,
   bytesPerSec: bytes,
-  priority: z.exactOptional(priority),
+  priority: z.optional(priority),
   forMs: z.number().min(0).max(3_600_000),
 })
 
@@ -106,56 +40,31 @@ const limitParams = z.object({
  * Agents of 0.6.0 also use the other `OFFER_CALLS`.
  */
 export type OfferParams = Inferred<typeof offerParams>
-const offerParams = z.object({
-  id: deliveryId,
-  lead: z.exactOptional(toldLead),
-  steps: z.exactOptional(steps),
+const offerParams = offeredTerms.extend({
+  lead: z.optional(toldLead),
   ticket,
   /** A higher attempt than before replaces the ticket and restarts a failed receiver. */
   attempt: z.number().int().min(0).max(1_000_000),
   /** Attempts below this one may have had another content. A receiver that has written such a content starts again. */
-  anewFrom: z.exactOptional(z.number().int().min(0).max(1_000_000)),
-  name: z.string().max(4096),
-  dest: path,
-  createDirectories: z.boolean(),
-  /** Whether the content is a directory tree, if the origin knows. Only a tree may take the place of a directory. */
-  isTree: z.exactOptional(z.boolean()),
-  /** The attributes of a single file, if the origin knows its source. */
-  attributes: z.exactOptional(fileAttributes),
-  /** Stands in for the placing's `isPrivate` if the order names a mode. It only goes into the note of source-rights.ts. */
-  hasCredentials: z.exactOptional(z.literal(true)),
-  placing: z.exactOptional(placing),
-  /**
-   * Used where one of two orders has no rank. Orders of one sender are compared by series and
-   * number, and all others by age.
-   */
-  order: z.exactOptional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
+  anewFrom: z.optional(z.number().int().min(0).max(1_000_000)),
+  /** Used where one of two orders has no rank. Orders of one sender are compared by series and number, and all others by age. */
+  order: z.optional(z.object({ series: z.string().min(1).max(64), number: bytes, ageMs: time })),
   /** For an undo: the content to return to. */
-  target: z.exactOptional(z.object({ contentId: hex, isTree: z.boolean() })),
-  /** Its position among all orders. A stored order may have none, or one by a wall clock. */
-  rank: z.exactOptional(time),
+  target: z.optional(z.object({ contentId: hex, isTree: z.boolean() })),
   /** The time of the coordinator's `OrderClock`. It is there only if the rank is from such a clock. */
-  orderTime: z.exactOptional(time),
+  orderTime: z.optional(time),
   /** The order stays in force. */
-  isStanding: z.exactOptional(z.literal(true)),
+  isStanding: z.optional(z.literal(true)),
   /** The standing order has served its first members. */
-  isThrough: z.exactOptional(z.literal(true)),
+  isThrough: z.optional(z.literal(true)),
   /** The time of the member's failed receipt, if the order tries it again. */
-  retryOf: z.exactOptional(time),
+  retryOf: z.optional(time),
   /** The time left for the delivery; absent for no limit. */
-  remainingMs: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
-  /** The limit on the rate at which the called node relays the content; absent for no limit. */
-  rateBytesPerSec: z.exactOptional(z.number().positive().max(Number.MAX_SAFE_INTEGER)),
-  /** Defaults to the called node's option. The priority is not signed. */
-  priority: z.exactOptional(priority),
-  /** The called node asks its peers for plain runs. */
-  isUncompressed: z.exactOptional(z.literal(true)),
-  /** Defaults to the called node's option. */
-  differences: z.exactOptional(differenceMode),
+  remainingMs: z.optional(time),
   /** How often to report progress to the origin. 0 means never, because the tracker sees the progress. */
   progressMs: z.number().min(0).max(3_600_000),
   /** Set in a secured cluster. */
-  signed: z.exactOptional(orderSignature),
+  signed: z.optional(orderSignature),
 })
 
 /** `delivery.notice`: a directory is being listed, and will be offered. It orders nothing. */
@@ -165,18 +74,18 @@ const noticeParams = z.object({ id: deliveryId, name: z.string().max(4096), dest
 /** A receiver's state in a delivery: the result of `delivery.offer` and `delivery.ask`. */
 export type ReceiverStateResult = Inferred<typeof receiverStateResult>
 const receiverStateResult = z.discriminatedUnion('state', [
-  z.object({ state: z.literal('running'), tookOver: z.exactOptional(deliveryId) }),
+  z.object({ state: z.literal('running'), tookOver: z.optional(deliveryId) }),
   z.object({ state: z.literal('unknown') }),
   z.object({ state: z.literal('ended'), receipt }),
 ])
 
 /** `delivery.ask`: asks for the called node's state in a delivery. `delivery.confirm` takes the same params. */
-const askParams = z.object({ id: deliveryId, lead: z.exactOptional(toldLead) })
+const askParams = z.object({ id: deliveryId, lead: z.optional(toldLead) })
 
 /** `delivery.confirm`: a receiver asks the origin whether an order still stands. */
 export type ConfirmResult = Inferred<typeof confirmResult>
 const confirmResult = z.discriminatedUnion('state', [
-  z.object({ state: z.literal('standing'), ageMs: time, isFirst: z.exactOptional(z.literal(true)) }),
+  z.object({ state: z.literal('standing'), ageMs: time, isFirst: z.optional(z.literal(true)) }),
   z.object({ state: z.literal('over'), error: errorBody }),
 ])
 
@@ -185,7 +94,7 @@ const readyParams = z.object({
   id: deliveryId,
   attempt: bytes,
   /** The receiver wants no turn before its window opens. */
-  opensInMs: z.exactOptional(
+  opensInMs: z.optional(
     z
       .number()
       .min(0)
@@ -206,7 +115,7 @@ const receiptParams = z.object({
 })
 
 /** `delivery.progress`: tells the origin how far a receiver is. `hungDisk` is the mount point of a file system that it waits for. */
-const progressParams = z.object({ id: deliveryId, haveBytes: bytes, hungDisk: z.exactOptional(z.string().max(4096)) })
+const progressParams = z.object({ id: deliveryId, haveBytes: bytes, hungDisk: z.optional(z.string().max(4096)) })
 
 /** `delivery.output`: tells the coordinator the next lines of a hook that runs. */
 const outputParams = z.object({ id: deliveryId, lines: z.array(z.string().max(MAX_LINE_CHARACTERS)).max(MAX_LINES_A_CALL) })
@@ -219,31 +128,31 @@ export const MAX_WAIT_LENGTH = 1000
  */
 export type WaitResult = Inferred<typeof waitResult>
 const waitResult = z.object({
-  waitsFor: z.exactOptional(z.string().min(1).max(MAX_WAIT_LENGTH)),
-  haveBytes: z.exactOptional(z.number().min(0)),
+  waitsFor: z.optional(z.string().min(1).max(MAX_WAIT_LENGTH)),
+  haveBytes: z.optional(z.number().min(0)),
 })
 
 /** `delivery.cancel`: the called node is to give a delivery up. */
 export type CancelParams = Inferred<typeof cancelParams>
-const cancelParams = z.object({ id: deliveryId, error: errorBody, lead: z.exactOptional(toldLead) })
+const cancelParams = z.object({ id: deliveryId, error: errorBody, lead: z.optional(toldLead) })
 
 export type CancelResult = Inferred<typeof cancelResult>
 export const cancelResult = z.object({
   /** The receiver's outcome, since the cancel may have come too late. */
-  receipt: z.exactOptional(receipt),
+  receipt: z.optional(receipt),
 })
 
 /** `release.in-use`: the folder that `current` leads to at a destination, and its content if the agent made it. */
 export type ReleaseInUse = Inferred<typeof releaseInUse>
-const releaseInUse = z.object({ path: z.exactOptional(path), contentId: z.exactOptional(hex) })
+const releaseInUse = z.object({ path: z.optional(path), contentId: z.optional(hex) })
 
 /** `orders.time`: both nodes tell the time of their `OrderClock`, if that runs. */
 export type TimeParams = Inferred<typeof timeParams>
-const timeParams = z.object({ time: z.exactOptional(time) })
+const timeParams = z.object({ time: z.optional(time) })
 
 /** `content.yielding`: asks whether the called node holds a swarm back. Without one it asks about the blobs of images. */
 export type YieldingParams = Inferred<typeof yieldingParams>
-const yieldingParams = z.object({ swarmId: z.exactOptional(hex) })
+const yieldingParams = z.object({ swarmId: z.optional(hex) })
 
 // The calls.
 export const ORDERS_TIME = nodeCall('orders.time', timeParams, timeParams)
@@ -260,4 +169,4 @@ export const DELIVERY_OUTPUT = nodeCall('delivery.output', outputParams, nothing
 export const DELIVERY_WAIT = nodeCall('delivery.wait', askParams, waitResult)
 export const DELIVERY_CANCEL = nodeCall('delivery.cancel', cancelParams, cancelResult)
 export const CONTENT_LIMIT = nodeCall('content.limit', limitParams, nothing)
-export const CONTENT_YIELDING = nodeCall('content.yielding', yieldingParams, z.object({ yielding: z.exactOptional(yielding) }))
+export const CONTENT_YIELDING = nodeCall('content.yielding', yieldingParams, z.object({ yielding: z.optional(yielding) }))

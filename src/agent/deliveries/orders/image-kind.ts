@@ -21,7 +21,7 @@ const text = z.string().max(4096)
 export type OrderedImage = Inferred<typeof orderedImage>
 export const orderedImage = z.object({
   repository: z.object({ host: text, name: text }),
-  tag: z.exactOptional(text),
+  tag: z.optional(text),
   /** The digest of the image's manifest, or of its index of several platforms. */
   digest: text,
   mediaType: text,
@@ -58,8 +58,8 @@ export type ByteCounter = (counts: Pick<TransferProgress, 'haveBytes' | 'totalBy
 /** An archive or a layout of images. `pick` chooses among them, and `name` replaces the names of the only one. */
 export interface ImageArchive {
   readonly source: SourceName
-  readonly pick?: string | undefined
-  readonly name?: string | undefined
+  readonly pick?: string
+  readonly name?: string
 }
 
 /** The images of an archive, ready to be delivered. */
@@ -72,7 +72,7 @@ export interface PackedImages {
   /** The names among `images` of charts and the like, which no engine runs. */
   readonly artifacts: readonly string[]
   /** Set if the config of an image does not match its id. It says which. */
-  readonly edited?: string | undefined
+  readonly edited?: string
   readonly warnings: readonly string[]
 }
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { Contents, type ContentsOptions } from '../contents/contents.ts'
 import { openNode, type Node, type NodeOptions } from '../../cluster/node/node.ts'
 import { Deliveries, type DeliveriesOptions } from './deliveries.ts'
-import { orderSignature } from './delivery-messages.ts'
+import { orderSignature } from './order-schema.ts'
 import { Ledger } from './ledger/ledger.ts'
 import { mayHaveBy } from './sending/content-access.ts'
 

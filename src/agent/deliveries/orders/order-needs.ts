@@ -5,6 +5,7 @@
  * itself refuses the order, also if its sender has not yet heard that it was downgraded.
  */
 import { z } from 'zod'
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { OLDEST_PROTOCOL, PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { CHECK_FIELDS, type FileAttributes, type Placing } from '../../../outputs/placing.ts'
@@ -25,7 +26,7 @@ const COMMON_FLAGS = [
 
 /** The flags of an order that need a protocol number. This does not compile if a new flag has no row in protocol.ts. */
 export function featuresOf(order: Flagged): Feature[] {
-  const own = Object.keys({ ...order.placing, ...order.steps }).filter((flag) => !COMMON_FLAGS.some((common) => common === flag))
+  const own = Object.keys(defined({ ...order.placing, ...order.steps })).filter((flag) => !COMMON_FLAGS.some((common) => common === flag))
   const flags: Feature[] = own as Exclude<keyof Placing | keyof Steps, (typeof COMMON_FLAGS)[number]>[]
   if (((order.attributes?.mode ?? 0) & STICKY) !== 0) flags.push('sticky-directories')
   return order.placing?.replace === true && order.placing.spare !== undefined ? [...flags, 'replace-spares'] : flags

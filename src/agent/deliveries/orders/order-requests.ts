@@ -3,16 +3,15 @@
  * Only the API loads the schemas. All other code imports the types.
  */
 import { z } from 'zod'
-import { DIFFERENCE_MODES } from '../../../core/lib/difference-terms.ts'
 import { HAZARD_CODES } from '../../../core/lib/hazards/hazard-table.ts'
-import { priority } from '../../cluster/calls/call-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../cluster/membership/selector.ts'
 import type { Inferred } from '../../schemas/inferred.ts'
-import { placingFields } from './delivery-messages.ts'
+import { orderTerms, placingFields } from './order-schema.ts'
 import { stepWishes } from './rolling/steps.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string()
+const terms = orderTerms.shape
 
 const headers = z.record(text, text).describe('for the source; they go to the seed that fetches, are never logged and never written down')
 const fresh = z.boolean().describe('read the source whole, even where it seems unchanged')
@@ -70,9 +69,6 @@ const rateBytesPerSec = z
   .max(Number.MAX_SAFE_INTEGER)
   .refine((rate) => rate === 0 || rate >= MIN_RATE_BYTES_PER_SEC, `${MIN_RATE_BYTES_PER_SEC} is the least, or 0 for no limit`)
   .describe('the most that any machine sends for it, bytes per second; 0 is no limit')
-export const orderPriority = priority.describe(
-  '`low` yields to other traffic, `high` goes before other transfers; by default the option priority',
-)
 export const orderId = z
   .string()
   .regex(/^[A-Za-z0-9._-]{1,128}$/)
@@ -80,7 +76,7 @@ export const orderId = z
 
 export const allow = z.array(z.enum(HAZARD_CODES)).readonly().describe('the codes of hazards that are no reason to refuse this order')
 
-const timeoutMs = z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0 is no limit; by default the option delivery-timeout')
+const timeoutMs = terms.timeoutMs.int()
 
 /** An order to take a release back; by default in the batches of that release. */
 export type UndoOrder = Inferred<typeof undoOrder>
@@ -128,21 +124,15 @@ export const placing = z.strictObject(placingFields)
 export type SendOrder = z.output<typeof sendOrder>
 export const sendOrder = z.strictObject({
   source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, a content id, or name:NAME"),
-  selector: text.min(1).max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names: role=web,zone=eu'),
-  dest: optional(text.min(1).max(4096).describe('path below a root that the receivers allow; the name of the content by default')),
-  createDirectories: optional(z.boolean().describe('create directories of the destination that are missing')),
+  selector: terms.selector.min(1),
+  dest: optional(terms.dest.min(1)),
+  createDirectories: optional(terms.createDirectories.unwrap()),
   timeoutMs: optional(timeoutMs),
   rateBytesPerSec: optional(rateBytesPerSec),
-  priority: optional(orderPriority),
+  priority: terms.priority,
   compress: optional(z.boolean().describe('false: no byte of it is compressed on its way; by default that happens where it saves time')),
-  differences: optional(
-    z
-      .enum(DIFFERENCE_MODES)
-      .describe(
-        "an update travels as a difference where that saves time (auto), or bytes (always), or never; by default the agents' option",
-      ),
-  ),
-  name: optional(text.min(1).max(255).describe('the name of the content; by default its base name')),
+  differences: terms.differences,
+  name: optional(terms.name.min(1).max(255)),
   headers: optional(headers),
   fresh: optional(fresh),
   staleIfError: optional(staleIfError),
@@ -202,7 +192,7 @@ export const getOrder = z.strictObject({
   output: optional(text.min(1).max(4096).describe("absolute path on the agent's machine to write it to")),
   overwrite: optional(z.boolean().describe('replace an existing path; by default files are replaced and directories are not')),
   digest: optional(text.min(1).max(200).describe('sha256:…, sha512:… or blake3:… of the bytes')),
-  priority: optional(orderPriority),
+  priority: terms.priority,
   headers: optional(headers),
   fresh: optional(fresh),
   staleIfError: optional(staleIfError),

@@ -24,7 +24,7 @@ export function wordsOf(
 
 /** The terms that the origin adds to the signature. */
 export function termsOf({ selector, here, namedContent }: OrderRecord): OrderTerms {
-  return { selector, ...(here === true ? { here } : {}), ...(namedContent === undefined ? {} : { content: namedContent }) }
+  return { selector, here: here || undefined, content: namedContent }
 }
 
 /** How long later members accept a standing order of a secured cluster. Empty for all other orders. */

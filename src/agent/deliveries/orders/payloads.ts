@@ -87,7 +87,7 @@ export class Payloads {
       const publication = await publisher.passing(path, NAME)
       const { contentId, totalBytes } = await publication.sealed
       const { trackers, pass } = publisher.ticket({ swarmId: contentId, name: NAME })
-      return { contentId, bytes: totalBytes, node: calls.selfName, trackers, ...(pass === undefined ? {} : { pass }) }
+      return { contentId, bytes: totalBytes, node: calls.selfName, trackers, pass }
     } finally {
       await rm(path, { force: true })
     }
@@ -142,7 +142,7 @@ export class Payloads {
     const member = calls.member(node)
     if (node === calls.selfName || (member !== undefined && !isLive(member))) return fetcher.acquire({ kind: 'id', id: contentId }, options)
     const opened = {
-      ticket: { swarmId: contentId, trackers: [...trackers], name: NAME, ...(pass === undefined ? {} : { pass }) },
+      ticket: { swarmId: contentId, trackers: [...trackers], name: NAME, pass },
       known: { contentId, totalBytes: bytes },
       provider: { name: node, address: trackers[0] ?? '' },
       publication: undefined,

@@ -5,7 +5,7 @@ import type { Inferred } from '../../schemas/inferred.ts'
 import { byteCount, bytes, errorBody, hex, milliseconds, nodeName, time, unlisted } from '../../cluster/calls/call-fields.ts'
 import { hookResult } from '../releases/hook-result.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const count = unlisted(bytes)
 const path = unlisted(z.string().max(4096))
 const member = unlisted(nodeName)

@@ -58,38 +58,38 @@ export function infoOf(order: ShownOrder, live?: (name: string) => MemberProgres
   return {
     id: order.id,
     state,
-    ...(lead === undefined ? {} : { origin: lead.origin }),
-    ...(order.orderedBy === undefined ? {} : { orderedBy: order.orderedBy }),
-    ...(lead === undefined || lead.driver === lead.origin ? {} : { driver: lead.driver }),
-    ...(isDryRun ? { isDryRun } : {}),
-    ...(order.image === undefined ? {} : { isImage: true }),
-    ...(steps.images && { images: steps.images.map(({ name }) => name) }),
-    ...(steps.isRelease === true && !isDryRun ? { isRelease: true } : {}),
-    ...(steps.hook === undefined ? {} : { hook: steps.hook }),
-    ...(steps.window !== undefined && { window: steps.window }),
-    ...(steps.program && { upgradesTo: steps.program.version }),
-    ...(steps.undoes === undefined ? {} : { undoes: steps.undoes }),
-    ...(order.returnsTo === undefined ? {} : { returnsTo: order.returnsTo }),
+    origin: lead && lead.origin,
+    orderedBy: order.orderedBy,
+    driver: lead === undefined || lead.driver === lead.origin ? undefined : lead.driver,
+    isDryRun: isDryRun || undefined,
+    isImage: order.image && true,
+    images: steps.images && steps.images.map(({ name }) => name),
+    isRelease: steps.isRelease === true && !isDryRun ? true : undefined,
+    hook: steps.hook,
+    window: steps.window,
+    upgradesTo: steps.program?.version,
+    undoes: steps.undoes,
+    returnsTo: order.returnsTo,
     ...shownRollout(order),
-    ...(order.standing === undefined ? {} : { isStanding: true }),
+    isStanding: order.standing && true,
     source: order.archive?.source ?? (source.kind === 'path' ? source.path : source.kind === 'url' ? source.url : source.id),
     name: order.name,
-    ...(order.contentId === undefined || isDryRun ? {} : { contentId: order.contentId }),
+    contentId: order.contentId === undefined || isDryRun ? undefined : order.contentId,
     ...shownTotal(order),
     selector: order.selector,
     dest: order.dest,
     // The layers of images have swarms of their own, which are not counted.
     sentBytes: order.archive === undefined ? (order.ended?.sentBytes ?? sentBytes) : 0,
     createdAt: order.createdAt,
-    ...(order.ended === undefined ? {} : { endedAt: order.ended.at }),
+    endedAt: order.ended?.at,
     timeoutMs: order.timeoutMs,
-    ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-    ...(order.priority && { priority: order.priority }),
-    ...(warnings.length === 0 ? {} : { warnings }),
-    ...(order.requiresAll === true && { requiresAll: true }),
-    ...(order.leftOut === undefined ? {} : { leftOut: order.leftOut }),
+    rateBytesPerSec: order.rateBytesPerSec,
+    priority: order.priority,
+    warnings: warnings.length === 0 ? undefined : warnings,
+    requiresAll: order.requiresAll,
+    leftOut: order.leftOut,
     ...offFields(order),
-    ...(error === undefined ? {} : { error }),
+    error,
     members: Object.keys(order.members)
       .toSorted()
       .map((name) => memberOf(name, live?.(name), order.members[name] ?? undefined)),
@@ -150,13 +150,13 @@ export function shownRollout({ rollout, ended }: ShownOrder): { rollout?: Rollou
       batches,
       maxFailed,
       begun,
-      ...(skipsAbsent && { skipsAbsent }),
-      ...(pausedBy === undefined || ended !== undefined ? {} : { pausedBy }),
+      skipsAbsent,
+      pausedBy: pausedBy === undefined || ended !== undefined ? undefined : pausedBy,
     },
   }
 }
 
-function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: DeliveryInfo['error'] | undefined } {
+function outcomeOf(order: ShownOrder): Pick<DeliveryInfo, 'state'> & { error?: DeliveryInfo['error'] } {
   const { id, ended, rollout, standing, members } = order
   if (ended !== undefined) {
     const state = stateOf(order)
@@ -211,10 +211,10 @@ export function progressOf(
     event: 'progress',
     id,
     sentBytes,
-    ...(totalBytes === undefined ? {} : { totalBytes }),
-    ...(rollout === undefined ? {} : { rollout }),
-    ...(notice === undefined ? {} : { notice }),
-    ...(yielding && { yielding }),
+    totalBytes,
+    rollout,
+    notice,
+    yielding,
     members: changed.map((member) => memberOf(member.name, member, undefined)),
   }
 }
@@ -235,5 +235,5 @@ export function memberOf(name: string, live: MemberProgress | undefined, receipt
       receipt,
     }
   const { state = 'waiting', haveBytes = 0, windowAt } = live ?? {}
-  return { name, state, haveBytes, ...(windowAt !== undefined && { windowAt }) }
+  return { name, state, haveBytes, windowAt }
 }

@@ -76,7 +76,7 @@ export async function inUse(workspace: Workspace): Promise<Switched> {
   const link = await workspace.layout.link()
   if (link === undefined) return {}
   const contentId = contentAt(workspace, link)
-  return { path: workspace.layout.pathOf(link), ...(contentId === undefined ? {} : { contentId }) }
+  return { path: workspace.layout.pathOf(link), contentId }
 }
 
 /**

@@ -17,22 +17,22 @@ export interface Folder {
   /** False while it is written for the first time, and from the moment that its removal begins. */
   isWhole: boolean
   /** The number of its files and links. Versions before 0.4.0 did not note it. */
-  files?: number | undefined
+  files?: number
   /** How many of them were missing when the node last switched away from it. Its hooks or its program have removed those. */
-  missingWhenLeft?: number | undefined
+  missingWhenLeft?: number
   /**
    * The paths that its hooks have left without their executable bit, or as a link that leads nowhere. These are no damage. Undefined if
    * they are unknown: an earlier version has made the folder, or they are too many.
    */
-  alteredByHooks?: string[] | undefined
+  alteredByHooks?: string[]
   /** It has been in use, and a later run of its hook `before` has failed or was cut off. An undo has to run that hook again. */
-  isHalfBuilt?: boolean | undefined
+  isHalfBuilt?: boolean
   /** The paths that have become shared since the folder was made. It may have files of its own there. */
-  shared?: string[] | undefined
+  shared?: string[]
   /** `current` has never led to it, so no application has written there. */
-  isUnused?: boolean | undefined
+  isUnused?: boolean
   /** When its content was last written, in milliseconds since 1970. */
-  writtenAt?: number | undefined
+  writtenAt?: number
 }
 
 /** A delivery that waits for its switch. */
@@ -40,32 +40,32 @@ export interface Staged {
   readonly deliveryId: string
   readonly folder: string
   isWritten: boolean
-  files?: PlacedFiles | undefined
+  files?: PlacedFiles
   /** The members that wait for the switch. There are several if they share the destination. */
-  members?: string[] | undefined
+  members?: string[]
 }
 
 /** One change of `current`. */
 export interface Switch {
   readonly deliveryId: string
   /** For an undo: the delivery that it takes back. */
-  readonly undoes?: string | undefined
+  readonly undoes?: string
   /** The text of the link before; none where there was no link. */
-  readonly from?: string | undefined
+  readonly from?: string
   /** The text of the new link. */
   readonly to: string
   /** `switching` and `returning` are under way. `undone` was `done` until an undo took it back. */
   state: 'switching' | 'returning' | 'done' | 'rolled-back' | 'undone'
-  readonly hookName?: string | undefined
+  readonly hookName?: string
   /** How often the end of the agent has interrupted the present state. */
   interruptions: number
   /** The number of releases to keep from this switch on. */
   readonly keep: number
-  readonly files?: PlacedFiles | undefined
-  hook?: HookResult | undefined
-  rollbackHook?: HookResult | undefined
+  readonly files?: PlacedFiles
+  hook?: HookResult
+  rollbackHook?: HookResult
   /** The member that has made it. */
-  member?: string | undefined
+  member?: string
 }
 
 /** All lists have their oldest entry first. */
@@ -75,7 +75,7 @@ export interface History {
   staged: Staged[]
   switches: Switch[]
   /** Sentences about rescued files, until a receipt has them. */
-  untold?: string[] | undefined
+  untold?: string[]
 }
 
 /** How many deliveries may wait at one destination. Beyond that, the oldest loses its folder. */
@@ -154,18 +154,18 @@ export function addSwitch(history: History, next: Switch): void {
 export const historySchema: LazySchema<History> = lazySchema((z) => {
   const count = z.number().int().min(0)
   const folder = z.string().regex(/^[0-9a-f]{1,12}(-\d+)?$/)
-  const left = z.object({ count, paths: z.array(z.string()) }).exactOptional()
+  const left = z.object({ count, paths: z.array(z.string()) }).optional()
   const files = z
-    .object({ written: count, unchanged: count, removed: count, changedHere: count, left, writtenBy: z.string().exactOptional() })
+    .object({ written: count, unchanged: count, removed: count, changedHere: count, left, writtenBy: z.string().optional() })
     .optional()
   const hook = z
     .object({
       name: z.string(),
-      exitCode: z.number().exactOptional(),
-      signal: z.string().exactOptional(),
+      exitCode: z.number().optional(),
+      signal: z.string().optional(),
       output: z.string(),
       durationMs: z.number(),
-      problem: z.string().exactOptional(),
+      problem: z.string().optional(),
     })
     .optional()
   return z.object({

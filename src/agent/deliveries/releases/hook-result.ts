@@ -5,10 +5,10 @@ import { milliseconds, sentence, unlisted } from '../../cluster/calls/call-field
 export type HookResult = z.output<typeof hookResult>
 export const hookResult = z.object({
   name: unlisted(z.string().max(128)),
-  exitCode: z.exactOptional(z.int()),
-  signal: z.exactOptional(unlisted(z.string().max(32))),
+  exitCode: z.optional(z.int()),
+  signal: z.optional(unlisted(z.string().max(32))),
   output: sentence.describe('the last 4 KiB of standard output and standard error'),
   durationMs: milliseconds,
   /** Such as "exited with 1" or "ran longer than 60 s". */
-  problem: z.exactOptional(sentence.describe('set exactly when it failed')),
+  problem: z.optional(sentence.describe('set exactly when it failed')),
 })

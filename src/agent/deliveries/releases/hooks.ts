@@ -158,11 +158,11 @@ export function failureOfCheck({ name, problem }: HookResult, dest: string): Pol
 export function resultOf(name: string, end: HookEnd, startedAt: number, timeoutMs: number): HookResult {
   return {
     name,
-    ...(end.exitCode === undefined ? {} : { exitCode: end.exitCode }),
-    ...(end.killedBy === undefined ? {} : { signal: end.killedBy }),
+    exitCode: end.exitCode,
+    signal: end.killedBy,
     output: lastText(end.output),
     durationMs: Math.round(performance.now() - startedAt),
-    ...(end.result === 'done' ? {} : { problem: problemOf(end, timeoutMs) }),
+    problem: end.result === 'done' ? undefined : problemOf(end, timeoutMs),
   }
 }
 

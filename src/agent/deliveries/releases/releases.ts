@@ -47,11 +47,11 @@ export interface ReleasePlace {
 /** The result of readying a release for its switch. */
 export interface Readied {
   /** The files of a folder that had to be repaired. */
-  files?: PlacedFiles | undefined
+  files?: PlacedFiles
   /** Sentences about files of the running release that the new one will not see. */
   warnings?: readonly string[]
-  beforeHook?: HookResult | undefined
-  onceHook?: HookResult | undefined
+  beforeHook?: HookResult
+  onceHook?: HookResult
   /** The hooks have run in the folder that is in use. */
   isInUse?: boolean
 }
@@ -72,7 +72,7 @@ export class Releases {
 
   /** `isLogin`: this process serves a login over ssh, which may share a destination with the other logins of its group. */
   constructor(
-    { hooks, log, writer, isLogin }: Pick<Workspace, 'hooks' | 'log' | 'writer'> & { readonly isLogin?: boolean | undefined },
+    { hooks, log, writer, isLogin }: Pick<Workspace, 'hooks' | 'log' | 'writer'> & { readonly isLogin?: boolean },
     records: DeliveredRecords,
   ) {
     this.#isLogin = isLogin === true
@@ -185,8 +185,8 @@ export class Releases {
       const once = { deliveryId, hookName: isFirst && beforeHook?.problem === undefined ? order.once : undefined, interruptions: 0 }
       return {
         files,
-        ...(warnings.length > 0 && { warnings }),
-        ...(isInUse && { isInUse }),
+        warnings: warnings.length > 0 ? warnings : undefined,
+        isInUse: isInUse || undefined,
         beforeHook,
         onceHook: await runHook(workspace, once, 'once', link, previous),
       }
@@ -250,12 +250,7 @@ export class Releases {
    */
   undo(
     place: ReleasePlace,
-    {
-      deliveryId,
-      undoes,
-      hook: hookName,
-      switchedTo,
-    }: { deliveryId: string; undoes: string; hook?: string; switchedTo?: string | undefined },
+    { deliveryId, undoes, hook: hookName, switchedTo }: { deliveryId: string; undoes: string; hook?: string; switchedTo?: string },
   ): Promise<Switched> {
     return this.#inTurn(place, async (workspace) => {
       if (workspace === undefined) return {}

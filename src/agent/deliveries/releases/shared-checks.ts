@@ -23,9 +23,9 @@ import type { Workspace } from './workspace.ts'
 export type ReadEntries = (path: string) => AsyncIterable<TreeEntry> | Iterable<TreeEntry>
 
 interface Sharing {
-  readonly shared?: readonly string[] | undefined
-  readonly placing?: Placing | undefined
-  readonly undoes?: string | undefined
+  readonly shared?: readonly string[]
+  readonly placing?: Placing
+  readonly undoes?: string
 }
 
 /** A path up to its last name that looks like a pattern or a list. Other brackets are common in real names, such as `pages/[id]`. */

@@ -31,10 +31,10 @@ import { pooled } from '../../../system/mounts/pool-calls.ts'
 export type ReadSamples = (path: string) => AsyncIterable<TreeEntry & { readonly pieces: AsyncIterable<Uint8Array> }>
 
 interface LinkingOrder {
-  readonly shared?: readonly string[] | undefined
-  readonly placing?: Placing | undefined
-  readonly before?: string | undefined
-  readonly undoes?: string | undefined
+  readonly shared?: readonly string[]
+  readonly placing?: Placing
+  readonly before?: string
+  readonly undoes?: string
 }
 
 export interface LinkParts {

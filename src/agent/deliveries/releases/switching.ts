@@ -100,8 +100,8 @@ export async function runHook(
     isRelease: true,
     dest: layout.path,
     path,
-    ...(previous === undefined ? {} : { previousPath: layout.pathOf(previous) }),
-    ...(contentId === undefined ? {} : { contentId }),
+    previousPath: previous === undefined ? undefined : layout.pathOf(previous),
+    contentId,
   }
   if (!isGuarded(path)) return hooks.run(name, call)
   // The owner of the destination can put a link in the place of the folder, so root's hook starts in one that is held open.

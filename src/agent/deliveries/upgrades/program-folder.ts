@@ -56,13 +56,13 @@ export interface Trial {
 
 export interface ProgramState {
   /** The program that runs in place of the installed one. */
-  readonly current?: Program | undefined
+  readonly current?: Program
   /**
    * Counts the last starts of `current` that are not known to have gone well. After too many, `previous` runs again, or else the installed
    * program. `bootId` is that of the last start that got ready.
    */
-  readonly unproven?: { readonly starts: number; readonly previous?: Program | undefined; readonly bootId?: string } | undefined
-  readonly trial?: Trial | undefined
+  readonly unproven?: { readonly starts: number; readonly previous?: Program; readonly bootId?: string }
+  readonly trial?: Trial
 }
 
 const NAME_DIGITS = 16

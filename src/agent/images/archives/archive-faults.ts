@@ -4,7 +4,7 @@ import { fail, type ErrorParams, type PolycastError } from '../../../system/erro
 const MAX_SHOWN_CHARACTERS = 200
 
 export function invalid(reason: string, variant?: ErrorParams<'image-archive-invalid'>['variant'], cause?: unknown): PolycastError {
-  return fail('image-archive-invalid', { reason, ...(variant !== undefined && { variant }) }, cause)
+  return fail('image-archive-invalid', { reason, variant }, cause)
 }
 
 /** A name that the archive has supplied, fit for a message. */

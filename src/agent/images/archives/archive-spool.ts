@@ -23,7 +23,7 @@ export const READ_PIECE_BYTES = 1024 * 1024
 const MAX_DOCUMENT_BYTES = 16 * 1024 * 1024
 
 export interface SpoolOptions {
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: AbortSignal
   /** Is asked before each file is written, and rejects if so many more bytes must not be written. */
   readonly reserve?: (bytes: number) => Promise<void>
 }

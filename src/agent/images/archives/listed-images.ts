@@ -9,19 +9,19 @@ import { descriptorFor, madeManifest, type Lack, type WholeManifest } from './ma
 /** An entry of `index.json`, or one name of an item of `manifest.json`. */
 export interface Listed {
   readonly manifest: WholeManifest | Lack
-  readonly name?: string | undefined
+  readonly name?: string
   /** A bare tag. It does not name the image, but entries with the same tag are grouped like those with the same name. */
-  readonly tag?: string | undefined
+  readonly tag?: string
   /** The name that zarf has written, which counts only if the entry gets no other. */
-  readonly baseName?: string | undefined
+  readonly baseName?: string
   /** The platform, as the entry states it. */
   readonly platform?: unknown
   /** The digest, as the entry states it. */
   readonly digest?: string
   /** For the user, if the entry is sent. */
-  readonly warning?: string | undefined
+  readonly warning?: string
   /** Says that the image's config does not match its id. */
-  readonly edited?: string | undefined
+  readonly edited?: string
 }
 
 export interface FoundImage {

@@ -15,7 +15,7 @@ export interface WholeManifest extends StoredManifest {
   readonly digest: string
   /** The files of its config and its layers, by digest. Foreign layers may be left out. */
   readonly blobs: ReadonlyMap<string, SpooledFile>
-  readonly config?: SpooledFile | undefined
+  readonly config?: SpooledFile
   /** The entries of an index. */
   readonly children: readonly WholeManifest[]
 }

@@ -28,7 +28,7 @@ export interface ArchivedImages extends ImageSet {
 
 export interface ArchiveOptions extends SpoolOptions {
   /** Only the images with this name or tag are taken. */
-  readonly pick?: string | undefined
+  readonly pick?: string
 }
 
 /** The most images that an archive may list. Each costs some reads and a manifest in memory. */
@@ -176,7 +176,7 @@ function setOf(images: readonly FoundImage[]): Omit<ArchivedImages, 'warnings'> 
   }
   for (const { manifest } of images) add(manifest)
   return {
-    images: images.map(({ names, tags, manifest }) => ({ names, ...(tags.length > 0 && { tags }), digest: manifest.digest })),
+    images: images.map(({ names, tags, manifest }) => ({ names, tags: tags.length > 0 ? tags : undefined, digest: manifest.digest })),
     manifests,
     blobs,
   }

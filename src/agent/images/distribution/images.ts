@@ -48,7 +48,7 @@ export interface ImagesObserver extends MirrorObserver {
 
 export interface ImagesOptions extends Pick<Node, 'dataPlane' | 'calls' | 'clock' | 'log'> {
   /** Checks and signs orders in a secured cluster. */
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   readonly config: AgentConfig
   /** The settings of the option registries-file, as they were last loaded. */
   readonly operator: () => SettingsSource | undefined

@@ -120,10 +120,10 @@ function descriptorOf(given: unknown): Descriptor | undefined {
     digest,
     size,
     mediaType: typeof mediaType === 'string' ? mediaType : '',
-    ...(shown === undefined ? {} : { platform: shown }),
-    ...(isAttestation ? { isAttestation } : {}),
-    ...(places.length === 0 ? {} : { urls: places.slice(0, MAX_URLS) }),
-    ...(typeof data === 'string' ? { data } : {}),
+    platform: shown,
+    isAttestation: isAttestation || undefined,
+    urls: places.length === 0 ? undefined : places.slice(0, MAX_URLS),
+    data: typeof data === 'string' ? data : undefined,
   }
 }
 

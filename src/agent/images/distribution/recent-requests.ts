@@ -25,7 +25,7 @@ export class RecentRequests {
       method,
       target: url.slice(0, MAX_TARGET_CHARACTERS),
       client: (headers['user-agent'] ?? '').slice(0, MAX_HEADER_CHARACTERS),
-      ...(typeof engine === 'string' && { engine: engine.slice(0, MAX_HEADER_CHARACTERS) }),
+      engine: typeof engine === 'string' ? engine.slice(0, MAX_HEADER_CHARACTERS) : undefined,
     }
     this.#requests[this.#next++ % this.#limit] = noted
     response.once('close', () => {

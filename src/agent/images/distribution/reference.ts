@@ -86,7 +86,7 @@ export function parseImage(text: string, defaultHost: string = DOCKER_HUB): Imag
   }
   if (tag !== undefined && !isTag(tag)) return 'a tag has up to 128 letters, digits and . _ -'
   if (digest !== undefined && !isDigest(digest)) return 'a digest is sha256: with 64 hexadecimal digits, or sha512: with 128'
-  return { ...repository, ...(tag === undefined ? {} : { tag }), ...(digest === undefined ? {} : { digest }) }
+  return { ...repository, tag, digest }
 }
 
 /** `docker.io/library/nginx:1.27`. */

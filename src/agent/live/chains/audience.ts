@@ -128,7 +128,7 @@ export class Audience {
       for (const node of waiting) if (!directory.isUp(node) || !(await this.#call(node, params))) missing.push(node)
     }
     const [copies] = await Promise.all([this.#replicator.keep(CONFIRM_MS), ...nodes.slice(0, CONFIRMS_AT_ONCE).map(confirm)])
-    return { reached: nodes.length - missing.length, of: nodes.length, missing: missing.toSorted(), ...(copies && { copies }) }
+    return { reached: nodes.length - missing.length, of: nodes.length, missing: missing.toSorted(), copies }
   }
 
   /** Updates the holders of a topic's retained values now. Never rejects. */

@@ -13,7 +13,7 @@ import type { Inferred } from '../../schemas/inferred.ts'
 
 export type ChainKind = 'topic' | 'stream'
 
-const optional = z.exactOptional
+const optional = z.optional
 export const epoch = z.string().regex(/^[0-9a-f]{20}$/)
 const tip = z.object({ number: whole, seq: whole, start: whole, time: whole })
 const numbering = z.object({ number: whole, breaks: whole, targetSeconds: whole })

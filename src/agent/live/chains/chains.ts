@@ -35,7 +35,7 @@ import { WindowBudget } from './window.ts'
 
 export interface ChainsOptions extends Omit<ChainHost, 'directory' | 'budget' | 'received' | 'heldBytes' | 'proofs'> {
   /** Undefined in an unsecured cluster. */
-  readonly signer?: Signer | undefined
+  readonly signer?: Signer
   readonly dataDirectory: string
   readonly boot: string
   /** How long messages of topics are kept. */

@@ -6,7 +6,7 @@ import type { Place, Where } from './chain-messages.ts'
 
 export interface CursorReader {
   /** How long it waits for a publisher that is down, if it has chosen a time. */
-  readonly patienceMs?: number | undefined
+  readonly patienceMs?: number
   /** False if the reader takes nothing now. It calls `pump` when it has room again. */
   hasRoom(): boolean
   /** A `seek` has found its place. */

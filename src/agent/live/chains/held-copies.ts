@@ -28,7 +28,7 @@ interface Saved extends Listed {
   readonly offsetMs: number
   /** Whether the publisher's gossip state has named the chain, and since when it has not. */
   wasStated: boolean
-  orphanedAt?: number | undefined
+  orphanedAt?: number
 }
 
 export type HeldFiles = ValueFiles<Saved>
@@ -37,12 +37,12 @@ interface Copy {
   saved: Saved
   values: LastValues
   /** Set while the publisher is down. */
-  replicator?: Replicator | undefined
+  replicator?: Replicator
   isAnnounced: boolean
   isWithdrawn: boolean
   isUnsaved: boolean
   /** The error of the last write, if that has failed. No offer is confirmed while it is set. */
-  failure?: PolycastError | undefined
+  failure?: PolycastError
   /**
    * `statedAt` is when the publisher's state last named the chain, and `unstatedAt` is when it last did not. The file is not written again
    * before `saveAt`.

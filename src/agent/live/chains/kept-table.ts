@@ -1,7 +1,7 @@
 /** Values by name that survive the agent. */
 import { DurableTable } from '../../../system/files/durable-table.ts'
 
-export class KeptTable<Value> extends DurableTable<{ readonly name: string; readonly value?: Value | undefined }> {
+export class KeptTable<Value> extends DurableTable<{ readonly name: string; readonly value?: Value }> {
   readonly values: Map<string, Value>
 
   private constructor(path: string, values: Map<string, Value>, minLongBytes: number | undefined) {

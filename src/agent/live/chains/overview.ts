@@ -22,7 +22,7 @@ export async function overview(chains: Chains, kind: ChainKind, pattern: string)
       const theirs = figures.get(node)?.get(epoch)
       if (theirs === undefined) return { node }
       const { readers, delayMs, skipped, trouble } = theirs
-      return { node, readers, delayMs, skipped, ...(trouble !== undefined && { trouble }) }
+      return { node, readers, delayMs, skipped, trouble }
     })
     const state = directory.isUp(publisher) ? running : 'down'
     return { name, publisher, epoch, state, ...(own && { lastSeq: own.lastSeq, bytesPerSec: own.bytesPerSec }), listeners }

@@ -66,7 +66,7 @@ export class OwnChain extends Chain {
 
   constructor(host: OwnHost, record: ChainRecord) {
     const { kind, name, epoch, before, bornAt, keepMs, tip } = record
-    super(host, host.calls.selfName, { kind, name, epoch, ...(before && { before }), bornAt, keepMs, tip, parts: [], isLive: false })
+    super(host, host.calls.selfName, { kind, name, epoch, before, bornAt, keepMs, tip, parts: [], isLive: false })
     if (record.segments !== undefined) this.head = { ...this.head, segments: record.segments }
     if (record.clearedBelow !== undefined) this.head = { ...this.head, clearedBelow: Math.min(record.clearedBelow, tip.seq) }
     const values = (this.#values = new OwnValues(host, record))

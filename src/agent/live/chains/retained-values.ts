@@ -90,7 +90,7 @@ export class Retained {
     const { publisher, head } = chain
     const named = { publisher, name: head.name, epoch: head.epoch }
     if (chain instanceof OwnChain) return chain.clearNow(key).then(() => true)
-    if (await this.#tell(publisher, { ...named, ...(key !== undefined && { key }) })) return true
+    if (await this.#tell(publisher, { ...named, key })) return true
     const found = await this.#queues.run(head.epoch, () => this.#fromHolders(chain))
     const nextSeq = Math.max(chain.tip.seq, found?.tip.seq ?? 0, found?.table.upTo ?? 0)
     const pending = { ...named, clears: [clearOf(key, nextSeq, key === undefined ? undefined : found?.table.get(key)?.seq)] }

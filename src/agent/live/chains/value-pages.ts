@@ -20,7 +20,7 @@ const TIMEOUT_MS = 10_000
 /** The page of a table that a call asks for. */
 export function pageOf(table: LastValues, { start, end = Infinity }: ValuesParams): Pick<ValuesResult, 'state' | 'batches' | 'next'> {
   const { batches, next } = table.page(start, end, MAX_BATCH_BYTES)
-  return { state: table.state, batches: batches.map(batchText), ...(next && { next }) }
+  return { state: table.state, batches: batches.map(batchText), next }
 }
 
 /**
@@ -54,12 +54,7 @@ async function pullPages(
   isSealed: boolean,
 ): Promise<Pulled | undefined> {
   const ask = (start: PageStart, end?: number): Promise<ValuesResult | null> =>
-    host.calls.call(
-      { name },
-      CHAIN_VALUES,
-      { epoch, start, ...(end !== undefined && { end }), ...(isSealed && { isSealed }) },
-      { timeoutMs: TIMEOUT_MS },
-    )
+    host.calls.call({ name }, CHAIN_VALUES, { epoch, start, end, isSealed: isSealed || undefined }, { timeoutMs: TIMEOUT_MS })
   const first = await ask({ seq: known?.upTo ?? 1, skip: 0 })
   if (first === null) return undefined
   if (known !== undefined && first.state.generation !== known.generation) return pullPages(host, name, epoch, undefined, isSealed)

@@ -28,7 +28,7 @@ const MAX_STEP_MS = 1000
 export async function feed(
   sink: Sink,
   source: AsyncIterable<Uint8Array>,
-  { isPaced, program }: { readonly isPaced: boolean; readonly program?: number | undefined },
+  { isPaced, program }: { readonly isPaced: boolean; readonly program?: number },
 ): Promise<{ bytes: number; end: readonly CutPiece[] }> {
   const cutter = new TsCutter(program)
   const begunAt = performance.now()

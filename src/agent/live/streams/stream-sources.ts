@@ -18,13 +18,13 @@ export interface SourceOptions {
   /** It is read only as fast as it plays. */
   readonly isPaced: boolean
   /** The number of the one programme to keep. */
-  readonly program?: number | undefined
+  readonly program?: number
   /** It is not refused while another source is live. Its pieces are dropped until the name is free. */
   readonly isStandby: boolean
   /** The end of its bytes may be a crash, as that of a pipe. The stream then ends only if no other source comes in time. */
   readonly mayResume: boolean
   /** Stops it at once. */
-  readonly signal?: AbortSignal | undefined
+  readonly signal?: AbortSignal
 }
 
 interface Source {

@@ -150,7 +150,7 @@ export class Endings {
     const own = this.#own().filter(({ at }) => at >= since)
     const next = own[PAGE_REMOVALS]?.at
     const droppedAt = this.#dropped.values.get('own')
-    return { removals: own.slice(0, PAGE_REMOVALS), ...(next !== undefined && { next }), ...(droppedAt !== undefined && { droppedAt }) }
+    return { removals: own.slice(0, PAGE_REMOVALS), next, droppedAt }
   }
 
   /** See `RemovalGaps.fill`. */

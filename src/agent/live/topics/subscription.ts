@@ -49,14 +49,14 @@ export interface Wish {
   /** The position lies earlier than the one that the client gave. */
   readonly mayRepeat: boolean
   /** How long a publisher may be down before its messages count as gone. */
-  readonly patienceMs?: number | undefined
+  readonly patienceMs?: number
   /** Whether `since` is that of an earlier connection. */
   readonly isResumed: boolean
   /** For chains that the position does not name. `from` 0 is the oldest message that is kept. */
-  readonly last?: number | undefined
-  readonly from?: number | undefined
+  readonly last?: number
+  readonly from?: number
   /** Begin with the last value of each key. */
-  readonly isLastPerKey?: boolean | undefined
+  readonly isLastPerKey?: boolean
   readonly slow: SlowPolicy
 }
 
@@ -133,7 +133,10 @@ export class Subscription implements ReaderOwner, Watcher {
     this.#outlet = outlet
     const { position, worker, mayRepeat } = this.#wish
     position.limit(outlet.maxEntries)
-    outlet.notice({ type: 'ready', position: position.text(), ...(worker && { worker }), ...(mayRepeat && { mayRepeat }) }, this.#progress)
+    outlet.notice(
+      { type: 'ready', position: position.text(), worker: worker || undefined, mayRepeat: mayRepeat || undefined },
+      this.#progress,
+    )
     for (const work of this.#early.splice(0)) work()
     // Topics may have ended that the position or this node no longer names. A name has its saved position for those.
     if ((mayRepeat || this.#watch.isOutdated) && worker === undefined) this.lost({ topic: '', publisher: '' }, [UNKNOWN_LOSS])

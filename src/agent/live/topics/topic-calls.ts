@@ -9,7 +9,7 @@ import type { Inferred } from '../../schemas/inferred.ts'
 /** The publisher still has the epoch, has removed it in order, or knows nothing of it. */
 export type Fate = 'kept' | Removal | 'unknown'
 
-const optional = z.exactOptional
+const optional = z.optional
 
 /** A publisher's word that an epoch of a topic is over. Its other fields are those of an `Ending`. */
 export type Removal = Inferred<typeof removal>

@@ -19,14 +19,14 @@ import type { TopicList } from './topic-schemas.ts'
 
 export interface SubscribeOrder extends Omit<Wish, 'position' | 'isResumed' | 'worker' | 'mayRepeat'> {
   /** Begin with the messages since then, ms since 1970. */
-  readonly since?: number | undefined
+  readonly since?: number
   /** A position to go on from. */
-  readonly after?: string | undefined
+  readonly after?: string
   /** The node remembers the position under this name. */
-  readonly as?: string | undefined
+  readonly as?: string
   /** The client connects again after a break, so it takes its name from nobody. Its token is `worker`, or an entry of the position. */
   readonly isReturning?: boolean
-  readonly worker?: string | undefined
+  readonly worker?: string
   /** The client shows its token with each acknowledgement. */
   readonly isStrict?: boolean
 }
@@ -82,7 +82,7 @@ export class Topics {
   async publish(
     topic: string,
     records: Uint8Array,
-    options: { readonly ttlMs: number; readonly wantsReport: boolean; readonly writer?: Writer | undefined },
+    options: { readonly ttlMs: number; readonly wantsReport: boolean; readonly writer?: Writer },
   ): Promise<Published> {
     refuse(topic, topicProblem(topic))
     const drafts = draftsOf(records, options.ttlMs)

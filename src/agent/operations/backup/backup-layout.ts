@@ -33,5 +33,5 @@ export const backupHead: z.ZodType<BackupHead> = z.object({
   storeFormat: z.int().min(1),
   version: z.string().max(100),
   createdAt: z.int().min(0).max(8e15),
-  node: z.exactOptional(z.string().max(256)),
+  node: z.optional(z.string().max(256)),
 })

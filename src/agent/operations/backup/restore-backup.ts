@@ -85,7 +85,7 @@ async function restoreLocked(order: RestoreOrder): Promise<Restored> {
       await handOver(staging, directory)
       if (isLost) throw fail('data-dir-lost', { path: directory })
       await moveUp(staging, directory)
-      return { ...head, ...dropped, ...(caughtUp && { caughtUp }) }
+      return { ...head, ...dropped, caughtUp }
     } catch (error) {
       // If the cleanup fails too, the folder `restoring` stays, and keeps agents from starting.
       await clearRemains(directory).catch(() => undefined)

@@ -2,14 +2,14 @@
 import { z } from 'zod'
 import { bytes, nodeName, nothing, tokenShown } from '../../cluster/calls/call-fields.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'
-import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
+import { deliveryId } from '../../deliveries/orders/order-schema.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../schemas/inferred.ts'
 
 /** `board.swarm`: the called node's part in the swarm of a delivery, if it knows of one and the caller may see it. */
 const swarmParams = z.object({ delivery: deliveryId, ...tokenShown })
 const swarmResult: z.ZodType<{ swarm?: SwarmDetail }> = z.object({
-  swarm: z.exactOptional(
+  swarm: z.optional(
     z.object({
       chunkCount: bytes,
       haveChunks: bytes,
@@ -30,9 +30,9 @@ const registryResult = z.object({
   /** Read from registries. */
   registryBytes: bytes,
   /** Given to clients of the cache of models and packages. */
-  cacheBytes: z.exactOptional(bytes),
+  cacheBytes: z.optional(bytes),
   /** The part of them that came from other nodes or from the node's disk. */
-  cacheSavedBytes: z.exactOptional(bytes),
+  cacheSavedBytes: z.optional(bytes),
 })
 
 // The calls.

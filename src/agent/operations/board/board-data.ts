@@ -12,8 +12,8 @@ import type { ChainInfo } from '../../live/chains/chain-info.ts'
 
 /** The delivery and the node that a viewer has chosen. The default is the newest running delivery, or else the newest of all. */
 export interface BoardFocus {
-  delivery?: string | undefined
-  node?: string | undefined
+  delivery?: string
+  node?: string
 }
 
 /** The answer to a viewer. It has either the whole board, or the changes since the answer whose cursor the viewer has sent. */

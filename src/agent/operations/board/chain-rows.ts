@@ -20,7 +20,7 @@ function rowOf({ name, publisher, state, bytesPerSec = 0, listeners }: ChainInfo
   const troubled = listeners.find(({ trouble }) => trouble !== undefined)
   return {
     ...{ name, publisher, state, bytesPerSec, nodes: listeners.length, readers: sum('readers'), skipped: sum('skipped') },
-    ...(delays.length === 0 ? {} : { delayMs: Math.max(...delays) }),
-    ...(troubled === undefined ? {} : { trouble: `${troubled.node}: ${troubled.trouble}` }),
+    delayMs: delays.length === 0 ? undefined : Math.max(...delays),
+    trouble: troubled && `${troubled.node}: ${troubled.trouble}`,
   }
 }

@@ -98,7 +98,7 @@ export class ClusterBoard {
   #readsOf({ delivery, node }: BoardFocus): { delivery?: CachedRead<PacedDelivery | undefined>; swarm?: CachedRead<SwarmDetail | string> } {
     const id = delivery ?? (this.#list.value && defaultDelivery(this.#list.value))
     if (id === undefined) return {}
-    return { delivery: this.#deliveryRead(id), ...(node === undefined ? {} : { swarm: this.#swarmRead(node, id) }) }
+    return { delivery: this.#deliveryRead(id), swarm: node === undefined ? undefined : this.#swarmRead(node, id) }
   }
 
   #deliveryRead(id: string): CachedRead<PacedDelivery | undefined> {
@@ -143,10 +143,10 @@ export class ClusterBoard {
       nodes: Object.fromEntries(nodes),
       deliveries: Object.fromEntries(rows),
       unlistedDeliveries: this.#list.value?.unlisted ?? 0,
-      ...(paced === undefined ? {} : { shown: shownDelivery(paced, nodes) }),
-      ...(focus.node === undefined ? {} : { node: this.#node(focus.node, paced, swarm) }),
+      shown: paced && shownDelivery(paced, nodes),
+      node: focus.node === undefined ? undefined : this.#node(focus.node, paced, swarm),
       registry: this.#registry.value ?? { engineBytes: 0, registryBytes: 0, askedNodes: 0, answeredNodes: 0 },
-      ...(Object.keys(this.#releases.value ?? {}).length > 0 && { releases: this.#releases.value! }),
+      releases: Object.keys(this.#releases.value ?? {}).length > 0 ? this.#releases.value! : undefined,
       ...(this.#chains.value ?? { streams: chainRows([]), topics: chainRows([]) }),
     }
   }
@@ -162,8 +162,8 @@ export class ClusterBoard {
         zone: member.tags['zone'] ?? '',
         status: member.status,
         ...gone,
-        ...(member.isSeed ? { isSeed: true } : {}),
-        ...(member.outbound === undefined ? {} : { outbound: { site: member.outbound.site, seed: member.outbound.seed } }),
+        isSeed: member.isSeed ? true : undefined,
+        outbound: member.outbound && { site: member.outbound.site, seed: member.outbound.seed },
       })
     }
     for (const { name } of paced?.info.members ?? []) if (!nodes.has(name)) nodes.set(name, { zone: '', status: 'unknown' })
@@ -180,12 +180,12 @@ export class ClusterBoard {
       name,
       tags: Object.entries(member?.tags ?? {}).map(([key, value]) => `${key}=${value}`),
       ...pace,
-      ...(member === undefined ? {} : { address: member.address }),
-      ...(version === undefined ? {} : { version }),
-      ...(haveBytes === undefined ? {} : { haveBytes }),
-      ...(receipt === undefined ? {} : { receipt }),
-      ...(typeof swarm?.value === 'object' ? { swarm: swarm.value } : {}),
-      ...(problem === undefined ? {} : { problem }),
+      address: member && member.address,
+      version,
+      haveBytes,
+      receipt,
+      swarm: typeof swarm?.value === 'object' ? swarm.value : undefined,
+      problem,
     }
   }
 }

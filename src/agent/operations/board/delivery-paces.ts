@@ -58,7 +58,7 @@ export function haveBytesOf({ members }: DeliveryInfo): number {
 
 function paceOf(bytesPerSec: number | undefined, leftMs: number | undefined): Pace {
   return {
-    ...(bytesPerSec === undefined ? {} : { bytesPerSec: Math.round(bytesPerSec) }),
-    ...(leftMs === undefined ? {} : { leftMs: Math.ceil(leftMs / 1000) * 1000 }),
+    bytesPerSec: bytesPerSec === undefined ? undefined : Math.round(bytesPerSec),
+    leftMs: leftMs === undefined ? undefined : Math.ceil(leftMs / 1000) * 1000,
   }
 }

@@ -28,7 +28,7 @@ export async function readFleet({ destinations }: Deliveries, signer?: Asker['si
       ...{ desiredCount, lackingCount: lacking.length, unknownCount: members.length - desiredCount - lacking.length },
       lackingNames: lacking.slice(0, MAX_NAMED).map(({ name }) => name),
     }
-    return [dest, { ...row, ...(since < Infinity && { lacksSince: since }) }]
+    return [dest, { ...row, lacksSince: since < Infinity ? since : undefined }]
   })
   return { machines, releases: Object.fromEntries(rows) }
 }

@@ -55,9 +55,9 @@ export function rowOf({ name, state, createdAt, undoes, orderedBy, lapse, member
     memberCount: members.length,
     doneCount,
     failedCount,
-    ...(undoes === undefined ? {} : { undoes }),
-    ...(orderedBy === undefined ? {} : { orderedBy }),
-    ...(lapse === undefined ? {} : { lapse }),
+    undoes,
+    orderedBy,
+    lapse,
   }
 }
 

@@ -30,12 +30,12 @@ export function shownDelivery({ info, pace, members: paces }: PacedDelivery, nod
   return {
     ...rowOf(info),
     ...{ id, source: loggable(info.source), selector, dest, ...pace },
-    ...(endedAt === undefined ? {} : { endedAt }),
-    ...(totalBytes === undefined ? {} : { totalBytes }),
-    ...(info.isDryRun === true ? { isDryRun: true } : {}),
-    ...(driver === undefined ? {} : { driver }),
-    ...(sourceBytes === undefined ? {} : { sourceBytes }),
-    ...(rollout === undefined ? {} : { batches: batchesOf(rollout, info, nodes) }),
+    endedAt,
+    totalBytes,
+    isDryRun: info.isDryRun || undefined,
+    driver,
+    sourceBytes,
+    batches: rollout && batchesOf(rollout, info, nodes),
     notes: notesOf(info),
     haveBytes: haveBytesOf(info),
     states: inOrder.map(letterOf).join(''),
@@ -76,7 +76,7 @@ function batchesOf(
     const size = amountOf(batches[Math.min(sizes.length, batches.length - 1)] ?? '100%', memberCount)
     sizes.push(Math.min(left, Math.max(1, size)))
   }
-  return { sizes, failedCounts: failedCountsOf(sizes, info, nodes), begun, maxFailed, ...(pausedBy === undefined ? {} : { pausedBy }) }
+  return { sizes, failedCounts: failedCountsOf(sizes, info, nodes), begun, maxFailed, pausedBy }
 }
 
 /**

@@ -9,8 +9,8 @@ export const SYSTEM_CONFIG = '/etc/polycast/agent.yaml'
 
 interface ConfigClues {
   /** The values of --config and --data. */
-  readonly file?: string | undefined
-  readonly data?: string | undefined
+  readonly file?: string
+  readonly data?: string
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 

@@ -21,7 +21,7 @@ const MAX_FILE_BYTES = 1_048_576
 
 interface ConfigInputs {
   /** The value of --config. `findConfigFile` has the default. */
-  readonly file?: string | undefined
+  readonly file?: string
   readonly flags: Readonly<Record<string, RawValue>>
   readonly environment: Readonly<Record<string, string | undefined>>
   /** Gives the configuration that the agent will have once it is secured: for the commands that secure it. */
@@ -67,7 +67,7 @@ export function apiOf({ httpBind, httpPort }: AgentConfig): string {
 
 /** The configuration of this machine's agent, for a command that has the flags --data and --config. Throws like `resolveConfig`. */
 export function loadLocalConfig(
-  { data, config }: { readonly data?: string | undefined; readonly config?: string | undefined },
+  { data, config }: { readonly data?: string; readonly config?: string },
   { flags, isSecuring = false }: Partial<Pick<ConfigInputs, 'flags' | 'isSecuring'>> = {},
 ): Promise<ResolvedConfig> {
   return loadConfig({ file: config, flags: data === undefined ? { ...flags } : { ...flags, data }, environment: process.env, isSecuring })

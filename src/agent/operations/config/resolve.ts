@@ -98,7 +98,7 @@ export function dataDirectoryIn({ file, environment, flags: { data }, host }: Co
     host,
     environment: { POLYCAST_DATA: environment['POLYCAST_DATA'] },
     flags: data === undefined ? {} : { data },
-    ...(file && { file: { ...file, entries: file.entries.filter(({ key }) => lettersOf(key) === 'data') } }),
+    file: file && { ...file, entries: file.entries.filter(({ key }) => lettersOf(key) === 'data') },
   }).get('dataDirectory')
   return given === undefined ? defaultDataDirectory(host) : (check('dataDirectory', given, host) as string)
 }

@@ -23,7 +23,7 @@ interface Found {
 
 export function dataPlaneSettings(
   config: AgentConfig,
-  { advertise, tags, trust, siteShare }: Found & { readonly trust?: TrustMaterial | undefined; readonly siteShare?: RatePair | undefined },
+  { advertise, tags, trust, siteShare }: Found & { readonly trust?: TrustMaterial; readonly siteShare?: RatePair },
 ): WorkerOptions {
   const limits = limitsAt(config, Date.now())
   const share = siteShare ?? ratesAt(config.siteRateBytesPerSec, new Date())
@@ -87,10 +87,10 @@ export function sourceSettings(config: AgentConfig): WorkerOptions['source'] {
 export function s3Settings(config: AgentConfig): S3Settings {
   const { s3Endpoint: endpoint, s3Region: region, s3PathStyle: style, s3Profile: profile } = config
   const chosen = {
-    ...(endpoint === '' ? {} : { endpoint }),
-    ...(region === '' ? {} : { region }),
-    ...(style === 'auto' ? {} : { pathStyle: style === 'on' }),
-    ...(profile === '' ? {} : { profile }),
+    endpoint: endpoint === '' ? undefined : endpoint,
+    region: region === '' ? undefined : region,
+    pathStyle: style === 'auto' ? undefined : style === 'on',
+    profile: profile === '' ? undefined : profile,
   }
   return {
     chosen,

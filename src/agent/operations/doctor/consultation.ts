@@ -18,11 +18,11 @@ export type Question = Accepted<typeof question>
 const question = lazySchema((z) =>
   z.object({
     /** Asks the member to connect to the asker's port for deliveries. */
-    port: z.exactOptional(z.boolean()),
+    port: z.optional(z.boolean()),
     /** Asks how fast the member's links carried its last transfers: all (`true`), or only if one leads to the named member. */
-    links: z.exactOptional(z.union([z.literal(true), z.string().max(255)])),
+    links: z.optional(z.union([z.literal(true), z.string().max(255)])),
     /** Asks whether the member hears what `source` is sending to a group. */
-    hear: z.exactOptional(z.object({ group: z.string().max(45), source: z.string().max(45), port: z.int().min(1).max(65_535) })),
+    hear: z.optional(z.object({ group: z.string().max(45), source: z.string().max(45), port: z.int().min(1).max(65_535) })),
   }),
 )
 
@@ -36,25 +36,25 @@ export type Reply = Accepted<typeof reply>
 const reply = lazySchema((z) => {
   const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
   return z.object({
-    port: z.exactOptional(
+    port: z.optional(
       z.object({ result: z.enum(['answered', 'refused', 'unreachable', 'silent', 'closed']), reason: z.string().max(MAX_REASON) }),
     ),
-    links: z.exactOptional(
+    links: z.optional(
       z.array(z.object({ member: z.string().min(1).max(255), bytesPerSec: amount, bytes: amount, agoMs: amount })).max(MAX_REPLY_BYTES),
     ),
     /** The receivers that could not keep up with the member's last multicast. */
-    outpaced: z.exactOptional(z.array(z.string().min(1).max(255)).max(MAX_OUTPACED_BYTES)),
+    outpaced: z.optional(z.array(z.string().min(1).max(255)).max(MAX_OUTPACED_BYTES)),
     /** The time since the end of the member's last transfer that yielded. */
-    yieldedAgoMs: z.exactOptional(amount),
+    yieldedAgoMs: z.optional(amount),
     /** The reason why the member's thread for transfers cannot start. It comes in the place of `port`. */
-    down: z.exactOptional(z.string().max(MAX_REASON)),
+    down: z.optional(z.string().max(MAX_REASON)),
     /** A directory of the member whose disk is full. */
-    disk: z.exactOptional(z.object({ path: z.string().max(MAX_PATH), freeBytes: amount, lacksInodes: z.exactOptional(z.boolean()) })),
+    disk: z.optional(z.object({ path: z.string().max(MAX_PATH), freeBytes: amount, lacksInodes: z.optional(z.boolean()) })),
     /** The errno of a write to the member's data directory, if its disk is read-only or fails. */
-    diskFault: z.exactOptional(z.string().max(MAX_ERRNO)),
+    diskFault: z.optional(z.string().max(MAX_ERRNO)),
     /** The time since the member's store last found damage. */
-    damagedAgoMs: z.exactOptional(amount),
-    heard: z.exactOptional(z.boolean()),
+    damagedAgoMs: z.optional(amount),
+    heard: z.optional(z.boolean()),
   })
 })
 

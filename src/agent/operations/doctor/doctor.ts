@@ -288,7 +288,7 @@ export class Doctor {
     const [failure, disk, diskFault] =
       question.port === true ? await Promise.all([this.#startFailure(), this.#own.fullDisk(), this.#own.diskFault?.()]) : []
     if (failure !== undefined)
-      return this.#gossip.respond(id, encodeReply({ down: failure.message, ...(disk && { disk }), ...(diskFault && { diskFault }) }))
+      return this.#gossip.respond(id, encodeReply({ down: failure.message, disk, diskFault: diskFault || undefined }))
     const port = question.port === true ? await this.#tryFor(member) : undefined
     const { links: asked } = question
     const [rates, outpaced] = asked === undefined ? [[], []] : await Promise.all([this.#rates(), this.#outpaced()])
@@ -299,9 +299,9 @@ export class Doctor {
     await this.#gossip.respond(
       id,
       encodeReply({
-        ...(port && { port }),
-        ...(disk && { disk }),
-        ...(diskFault && { diskFault }),
+        port,
+        disk,
+        diskFault: diskFault || undefined,
         links,
         outpaced,
         ...this.#damage(),

@@ -26,7 +26,7 @@ export function readArguments(args: readonly string[]): { file?: string; flags: 
   addOptionFlags(command)
   try {
     const { config: file } = command.parse(args, { from: 'user' }).opts<{ config?: string }>()
-    return { flags: readOptionFlags(command), ...(file === undefined ? {} : { file }) }
+    return { flags: readOptionFlags(command), file }
   } catch {
     return undefined // The caller knows whose words they are, and says so.
   }

@@ -73,7 +73,7 @@ export async function findOwnAgent(wish: AgentWish): Promise<OwnAgent> {
   const found = await findService()
   const service = found.state === 'installed' ? found : undefined
   const described = (directory: string, holder?: AgentHolder): OwnAgent =>
-    holder !== undefined && holder.pid === service?.pid ? { directory, service } : { directory, ...(holder && { holder }) }
+    holder !== undefined && holder.pid === service?.pid ? { directory, service } : { directory, holder }
   const answering = async (info: AgentInfo): Promise<OwnAgent> => {
     const directory = info.dataDirectory
     const holder = findAgentHolder(directory, info.pid)
@@ -93,7 +93,7 @@ export async function findOwnAgent(wish: AgentWish): Promise<OwnAgent> {
   if (holder !== undefined) return described(directory, holder)
   const info = await wish.askApi().catch((error: unknown) => (isUsual ? Promise.reject(error) : undefined))
   if (info !== undefined && (isUsual || info.dataDirectory === directory)) return answering(info)
-  return { directory, ...(isUsual && service && { service }) }
+  return { directory, service: isUsual && service ? service : undefined }
 }
 
 /** Nobody holds the data directory for a moment when an upgrade changes the program. The process of the trial lives on meanwhile. */
@@ -114,7 +114,7 @@ export async function bringDown(wish: AgentWish, operator: Operator): Promise<Do
   else if (service !== undefined) await stopService()
   if (holder === undefined && directory !== undefined) await mustBeFree(directory)
   const outcome = holder !== undefined || (service?.pid ?? 0) !== 0 ? 'stopped' : 'unchanged'
-  return { outcome, isService: service !== undefined, ...place, ...(service && { isEnabled: service.isEnabled }) }
+  return { outcome, isService: service !== undefined, ...place, isEnabled: service && service.isEnabled }
 }
 
 /**
@@ -132,9 +132,9 @@ export async function restart(wish: AgentWish, operator: Operator): Promise<Down
   return {
     outcome: holder !== undefined || (service?.pid ?? 0) !== 0 ? 'restarted' : 'started',
     isService: service !== undefined,
-    ...(directory !== undefined && { dataDirectory: directory }),
-    ...((await isRetired()) && { isRetired: true }),
-    ...(service === undefined && { log: logFileIn(directory!) }),
+    dataDirectory: directory,
+    isRetired: (await isRetired()) ? true : undefined,
+    log: service === undefined ? logFileIn(directory!) : undefined,
   }
 }
 

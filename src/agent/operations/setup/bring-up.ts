@@ -210,12 +210,12 @@ async function finish(
     outcome,
     api: apiOf(config),
     agent: describe({ ...info, ...(outbound && { outbound }) }, true, isService),
-    ...(reach.isUndialled === true && { isUndialled: true }),
+    isUndialled: reach.isUndialled || undefined,
     members: members.filter(({ status }) => status === 'alive').length,
     seeds: members.filter(({ isSeed }) => isSeed).map(({ name }) => name),
-    ...(reachedBy === undefined ? {} : { reachedBy }),
-    ...(problem === undefined ? {} : { problem: serialiseError(problem) }),
-    ...(invitation === undefined ? {} : { invitation }),
+    reachedBy,
+    problem: problem === undefined ? undefined : serialiseError(problem),
+    invitation,
   }
 }
 
@@ -277,7 +277,7 @@ function leaveStranger({ isSecured, info }: LocalAgent, machine: Machine, wish: 
         remedy: 'stop it with polycast down, and run polycast up again; for the service, sudo polycast up is enough',
       }
   const problem = serialiseError(fail('agent-not-checked', { api, ...words }))
-  return { outcome: 'unchanged', api, ...(info === undefined ? {} : { agent: describe(info, isSecured, isService) }), problem }
+  return { outcome: 'unchanged', api, agent: info && describe(info, isSecured, isService), problem }
 }
 
 /** Fails if the flags ask for something that this machine's running agent cannot become. */
@@ -339,5 +339,5 @@ function describe(
   isSecured: boolean,
   isService: boolean,
 ): NonNullable<UpResult['agent']> {
-  return { name, pid, isSeed, dataDirectory, isSecured, isService, ...(outbound && { outbound }) }
+  return { name, pid, isSeed, dataDirectory, isSecured, isService, outbound }
 }

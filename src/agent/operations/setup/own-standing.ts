@@ -78,7 +78,7 @@ function isTokenOf({ authorities }: TrustMaterial, token: string | undefined): b
 async function knownSeeds(dataDirectory: string): Promise<Standing['seeds']> {
   // `checkTrustFiles` reports a file that cannot be read.
   const places = await allSeedPlaces(new TrustFiles(dataDirectory)).catch(() => [])
-  return places.map(({ host, swarmPort, isGiven }) => ({ host, port: swarmPort, ...(isGiven && { isGiven }) }))
+  return places.map(({ host, swarmPort, isGiven }) => ({ host, port: swarmPort, isGiven }))
 }
 
 /**

@@ -35,7 +35,7 @@ export async function describeSilent({ directory, service }: OwnAgent): Promise<
   const snapshot = await readFile(join(directory, 'gossip', 'snapshot'), 'utf8').catch(() => '')
   const { members, stopped } = readSnapshot(snapshot.split('\n'), false)
   return {
-    ...(name !== undefined && { name }),
+    name,
     isSecured: certified !== undefined,
     isRetired: (await readRetirement(directory)) !== undefined,
     knownMembers: members.size + stopped.size,

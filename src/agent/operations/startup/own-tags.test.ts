@@ -100,7 +100,8 @@ test('a seed that gets another role stays a seed, until its configuration says o
 test('no tag makes a seed, and a seed that was added stays one after a restart', async (t) => {
   const { start } = await starts(t)
   const tags = await start({ zone: 'eu' })
-  for (const mark of [{ role: 'seed' }, { seed: 'yes' }]) await assert.rejects(tags.change(mark), { code: 'seed-not-by-tag' })
+  for (const mark of [{ role: 'seed' }, { seed: 'yes' }] as Record<string, string>[])
+    await assert.rejects(tags.change(mark), { code: 'seed-not-by-tag' })
   await tags.setSeed(true)
   assert.deepEqual((await start({ zone: 'eu' })).all, { zone: 'eu', role: 'seed' })
   await assert.rejects(tags.change({ zone: 'eu' }), { code: 'seed-not-by-tag' })
@@ -126,7 +127,7 @@ test('the tags of the certificate count before those of the configuration, and n
   const options = { file: path.join(directory, 'tags'), original: undefined, hasSeedRole: false, log: () => undefined }
   const tags = await OwnTags.read({ ...options, configured: { role: 'db' }, fixed: { role: 'web' } })
   assert.deepEqual(tags.all, { role: 'web' })
-  for (const wanted of [{ role: 'db' }, {}]) await assert.rejects(tags.change(wanted), { code: 'tag-fixed' })
+  for (const wanted of [{ role: 'db' }, {}] as Record<string, string>[]) await assert.rejects(tags.change(wanted), { code: 'tag-fixed' })
   await tags.change({ role: 'web', zone: 'eu' })
   assert.deepEqual((await OwnTags.read({ ...options, configured: {} })).all, { zone: 'eu' })
 })

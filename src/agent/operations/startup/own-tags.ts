@@ -38,11 +38,11 @@ export interface OwnTagsOptions {
   /** The configured tags. */
   readonly configured: Tags
   /** In a secured cluster: whether the node's certificate is that of a seed. */
-  readonly hasSeedRole?: boolean | undefined
+  readonly hasSeedRole?: boolean
   /** The tags in the node's certificate. Neither the configuration nor a command changes them. */
-  readonly fixed?: Tags | undefined
+  readonly fixed?: Tags
   /** On a limited member: its name. It has no other tags than the fixed ones. */
-  readonly limitedAs?: string | undefined
+  readonly limitedAs?: string
   readonly log: LogFunction
 }
 

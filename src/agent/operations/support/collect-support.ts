@@ -26,8 +26,8 @@ export interface SupportOrder {
   }
   readonly version: string
   /** The agent's files, for the case that it does not answer. */
-  readonly data?: string | undefined
-  readonly config?: string | undefined
+  readonly data?: string
+  readonly config?: string
   /** The agent's unit in systemd. */
   readonly unit: string
   /** Further logs: paths or streams. */

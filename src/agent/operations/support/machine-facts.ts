@@ -43,7 +43,7 @@ export async function directoryFacts(directory: string): Promise<object> {
     directory,
     disk: { bytes: bsize * blocks, freeBytes: bsize * bavail, freeInodes: ffree },
     entries: await Promise.all(names.map((name) => describe(name).catch((error: unknown) => ({ name, reason: explainError(error) })))),
-    ...(pem === undefined ? {} : { certificate: certificateFacts(pem) }),
+    certificate: pem === undefined ? undefined : certificateFacts(pem),
     process: pid === undefined ? 'no process that this command can see has the lock' : await processFacts(pid),
   }
 }

@@ -71,12 +71,12 @@ export async function gather(sources: WhySources, question: WhyQuestion): Promis
   if (delivery === undefined && all.length === 0 && gaps.length === 0) throw notFound(question)
   return {
     subject,
-    ...(delivery && { delivery }),
+    delivery,
     witnesses: all,
     gaps,
     places: sources.members().map(({ name, address, tags }) => ({ name, address, zone: tags['zone'] ?? '' })),
     unasked: candidates.filter((name) => !answers.has(name)).length,
-    ...(image !== undefined && { blobs }),
+    blobs: image === undefined ? undefined : blobs,
     now: sources.clock.now(),
   }
 }

@@ -52,7 +52,7 @@ export function notFound({ subject, kind }: WhyQuestion): Error {
 }
 
 function ofDelivery(delivery: DeliveryInfo, subject: Subject = { kind: 'delivery', name: delivery.name }): Found {
-  return { subject: { ...subject, delivery: delivery.id }, delivery, ...(isPull(delivery) && { image: delivery.source }) }
+  return { subject: { ...subject, delivery: delivery.id }, delivery, image: isPull(delivery) ? delivery.source : undefined }
 }
 
 /** An order to pull an image has no destination, and names the image by its digest. */

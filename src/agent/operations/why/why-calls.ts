@@ -2,7 +2,7 @@
 import { z } from 'zod'
 import { hex, tokenShown } from '../../cluster/calls/call-fields.ts'
 import { transferFacts } from '../../transfer/data-plane/meters/transfer-facts.ts'
-import { deliveryId } from '../../deliveries/orders/delivery-messages.ts'
+import { deliveryId } from '../../deliveries/orders/order-schema.ts'
 import { nodeCall } from '../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../schemas/inferred.ts'
 
@@ -12,9 +12,9 @@ export const MAX_TOLD_TRANSFERS = 16
 /** Selects the transfers of a delivery, of an image's blobs, and of these swarms. */
 export type FactsQuestion = Inferred<typeof factsQuestion>
 const factsQuestion = z.object({
-  delivery: z.exactOptional(deliveryId),
-  image: z.exactOptional(z.string().min(1).max(1024)),
-  swarms: z.exactOptional(z.array(hex).max(MAX_TOLD_TRANSFERS)),
+  delivery: z.optional(deliveryId),
+  image: z.optional(z.string().min(1).max(1024)),
+  swarms: z.optional(z.array(hex).max(MAX_TOLD_TRANSFERS)),
   ...tokenShown,
 })
 
@@ -22,8 +22,8 @@ export type FactsAnswer = Inferred<typeof factsAnswer>
 export const factsAnswer = z.object({
   transfers: z.array(transferFacts).max(MAX_TOLD_TRANSFERS),
   /** See `Witness`. */
-  prefixBits: z.exactOptional(z.int().min(0).max(128)),
-  interfaceBytesPerSec: z.exactOptional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
+  prefixBits: z.optional(z.int().min(0).max(128)),
+  interfaceBytesPerSec: z.optional(z.number().min(0).max(Number.MAX_SAFE_INTEGER)),
 })
 
 // The calls.

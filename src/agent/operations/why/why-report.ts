@@ -32,7 +32,7 @@ export const SUBJECT_KINDS = ['delivery', 'member', 'image'] as const
 
 export interface WhyQuestion {
   /** A delivery's id or name, a member or an image; by default the last delivery. */
-  readonly subject?: string | undefined
+  readonly subject?: string
   /** Needed only where a name fits several kinds. */
   readonly kind?: (typeof SUBJECT_KINDS)[number] | undefined
 }

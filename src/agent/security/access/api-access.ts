@@ -72,7 +72,7 @@ export class ApiAccess {
     const token = bearerOf(authorization)
     if (token === undefined) {
       const file = isFromHere ? apiTokenFile(this.#dataDirectory) : 'api-token in its data directory'
-      throw fail('token-needed', { file, ...(!this.isSecured && { variant: 'unsecured' }) })
+      throw fail('token-needed', { file, variant: this.isSecured ? undefined : 'unsecured' })
     }
     if (isApiToken(token, this.#dataDirectory)) return OPERATOR
     const signer = this.#signerOf(token)

@@ -4,10 +4,10 @@ import { SERVICES, type MemberLimits } from '../../credentials/rights/member-lim
 import type { TokenLimits } from '../../credentials/certificates/material.ts'
 
 const text = z.string().min(1).max(1024)
-const list = (description: string) => z.exactOptional(z.array(text).min(1).max(16).describe(description))
+const list = (description: string) => z.optional(z.array(text).min(1).max(16).describe(description))
 
 export const LIMIT_FIELDS = {
-  to: z.exactOptional(text.describe('for the role deliver: only to members of this selector')),
+  to: z.optional(text.describe('for the role deliver: only to members of this selector')),
   destinations: list('for the role deliver: only below these directories'),
   owners: list('with to or destinations: the users and groups that it may give files to'),
   contents: list('with to or destinations: names of the catalog that it may deliver; a * at the end stands for any text'),
@@ -17,7 +17,7 @@ export const LIMIT_FIELDS = {
   playStreams: list('for the role live, or a limited member: the streams that it may play; a * at the end stands for any text'),
 } satisfies Record<keyof TokenLimits, z.ZodType>
 
-export const services = z.exactOptional(
+export const services = z.optional(
   z.array(z.enum(SERVICES)).min(1).max(16).describe("for a limited member: seeds ask registries (images) or the cache's upstreams for it"),
 )
 

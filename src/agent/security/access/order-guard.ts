@@ -173,10 +173,10 @@ export class OrderGuard {
         `it is for ${signature.selector.slice(0, 200)}, and this machine is not`,
         'Give the order again if its tags have changed.',
       )
-    if ('program' in (words.steps ?? {}) && !mayUpgrade(identity.role)) throw refusal(self, `${identity.name} ${NO_UPGRADER}`, UPGRADER)
+    if (words.steps?.program !== undefined && !mayUpgrade(identity.role)) throw refusal(self, `${identity.name} ${NO_UPGRADER}`, UPGRADER)
     if (identity.role === 'node' || identity.role === 'seed') this.#checkMember(identity, words.origin, self, words.kind === 'command')
     else checkLimits(identity, self, words.placing)
-    if ((words.kind === 'image' || 'images' in (words.steps ?? {})) && identity.destinations !== undefined)
+    if ((words.kind === 'image' || words.steps?.images !== undefined) && identity.destinations !== undefined)
       throw refusal(self, `${identity.name} may deliver files, and no images`, WIDER_TOKEN)
     return identity.destinations
   }

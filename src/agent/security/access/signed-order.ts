@@ -5,6 +5,7 @@
  * origin decides which bytes a path or URL stands for. The same order from another node is therefore a different order.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
 import type { Identity } from '../../credentials/certificates/material.ts'
 import { identityOf } from '../../credentials/certificates/peer-check.ts'
@@ -19,9 +20,9 @@ export interface OrderWords {
   readonly name: string
   readonly dest: string
   readonly createDirectories: boolean
-  readonly placing?: Placing | undefined
+  readonly placing?: Placing
   /** Hook, release and batches: a flat object. */
-  readonly steps?: object | undefined
+  readonly steps?: Readonly<Record<string, unknown>>
 }
 
 /** The signed fields that only a secured cluster needs. */
@@ -60,7 +61,7 @@ export function signOrder(words: OrderWords, given: OrderTerms, { certificate, k
     at,
     certificate: certificate.raw.toString('base64'),
     signature: signature!,
-    ...(checksSignature && { checksSignature }),
+    checksSignature: checksSignature || undefined,
   }
 }
 
@@ -123,6 +124,7 @@ function textOf(words: OrderWords, { selector, here = false, content = '' }: Ord
   return Buffer.from(JSON.stringify(steps === undefined ? fields : [...fields, pairsOf(steps)]))
 }
 
+/** An undefined field is left out, because the receiver never sees it. */
 function pairsOf(fields: object): [string, unknown][] {
-  return Object.entries(fields).toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return Object.entries(defined(fields)).toSorted(([a], [b]) => (a < b ? -1 : 1))
 }

@@ -28,7 +28,7 @@ export interface CertificateRenewerOptions {
    * cluster's keys change, which all members learn at once. If it switched at its own renewal, it would be cut off from the members that
    * have the same configuration.
    */
-  readonly unusedKeys?: readonly string[] | undefined
+  readonly unusedKeys?: readonly string[]
   readonly gossip: Pick<GossipClient, 'self' | 'members' | 'forget' | 'replaceKeys' | 'onMemberEvent'> & { readonly isRetired?: boolean }
   readonly dataPlane: Pick<AgentDataPlane, 'setTrust' | 'swarmPort'>
   readonly calls: Pick<Calls, 'call' | 'handle'>
@@ -39,7 +39,7 @@ export interface CertificateRenewerOptions {
   /** Called when the certificate in use has changed between that of a seed and that of a plain member. */
   readonly onSeedRole: (isSeed: boolean) => Promise<void>
   /** Returns the API's aliases, and its address if it listens on a single address that other machines can reach. */
-  readonly api: () => { readonly bind?: string | undefined; readonly names: readonly string[] }
+  readonly api: () => { readonly bind?: string; readonly names: readonly string[] }
 }
 
 /** The interval between checks for renewal. It is shorter while this node sees no other member, since it may have missed a change. */

@@ -46,7 +46,7 @@ export interface Claiming {
   readonly subject: string
   readonly own: Claim
   /** The claim overwrites the earlier one of this slot. Only one caller at a time may use a slot. By default it gets a new one. */
-  readonly slot?: string | undefined
+  readonly slot?: string
   /** The replicas that are not waited for. */
   readonly silent: readonly string[]
   /** Returns an error if the existing claims leave no room. */

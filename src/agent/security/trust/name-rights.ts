@@ -40,7 +40,7 @@ export function rightsAfter(token: MadeToken, pasts: readonly Past[]): Rights {
   // The operator's later word counts, so a fleet's old token does not undo `tags --member`.
   const tags = (taggedAt ?? 0) > token.createdAt ? before : { ...before, ...token.tags }
   const hasTags = (memberLimits ?? before ?? token.tags) !== undefined
-  return { ...(hasTags && { tags }), ...(memberLimits && { memberLimits }), ...(taggedAt !== undefined && { taggedAt }) }
+  return { tags: hasTags ? tags : undefined, memberLimits, taggedAt }
 }
 
 /** The claim of the last machine that has joined under the name. */
@@ -56,7 +56,7 @@ export function recordedRights(records: Subject): Rights | undefined {
 
 /** The rights that a token states. */
 export function rightsOfToken({ tags, memberLimits }: Pick<MadeToken, 'tags' | 'memberLimits'>): Rights {
-  return { ...((tags ?? memberLimits) && { tags: tags ?? {} }), ...(memberLimits && { memberLimits }) }
+  return { tags: (tags ?? memberLimits) && (tags ?? {}), memberLimits }
 }
 
 /** The tags that a seed has given the holder since it joined, and the time of that. */

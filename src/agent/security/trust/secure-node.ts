@@ -69,13 +69,13 @@ export async function beginCluster(dataDirectory: string, name: string, place: S
 /** The terms of a join token, as a seed's operator sets them. */
 export interface Invitation {
   readonly role: 'node' | 'seed'
-  readonly name?: string | undefined
-  readonly uses?: number | undefined
-  readonly lifetimeMs?: number | undefined
-  readonly group?: string | undefined
-  readonly tags?: Readonly<Record<string, string>> | undefined
+  readonly name?: string
+  readonly uses?: number
+  readonly lifetimeMs?: number
+  readonly group?: string
+  readonly tags?: Readonly<Record<string, string>>
   readonly memberLimits?: MadeToken['memberLimits']
-  readonly resetsRights?: boolean | undefined
+  readonly resetsRights?: boolean
 }
 
 /** Makes a token by which machines join. `keep` is given its terms and the hash of its secret. Errors: not-a-seed, data-dir-unusable. */
@@ -103,9 +103,9 @@ export interface JoinTerms {
   readonly wish: string | undefined
   readonly name: string
   /** The machine is to be an outbound member, so a seed token is refused. */
-  readonly isOutbound?: boolean | undefined
+  readonly isOutbound?: boolean
   /** The secrets of a machine that joins in another folder, to get a new name and a new key. */
-  readonly former?: TrustMaterial | undefined
+  readonly former?: TrustMaterial
 }
 
 /** The result of joining. */
@@ -119,7 +119,7 @@ export interface Joined {
   /** The seed that has answered, `host:port`. */
   readonly seed: string
   /** The folder to which the secrets of an earlier cluster were moved. */
-  readonly former?: string | undefined
+  readonly former?: string
 }
 
 /** These errors concern only one seed, so the next seed is tried. */
@@ -180,7 +180,7 @@ async function joinAt(dataDirectory: string, terms: JoinTerms, place: SwarmPlace
     if (renewed !== undefined) {
       await keepEnrolment(new TrustFiles(dataDirectory), renewed, material.authorities)
       const isPromoted = !hasSeedRole(material) && renewed.authorityKey !== undefined
-      return { name: nameOf(material), isNew: false, seed, ...(isPromoted ? { isPromoted } : {}) }
+      return { name: nameOf(material), isNew: false, seed, isPromoted: isPromoted || undefined }
     }
   }
   const { files, key } = await prepareJoin(dataDirectory, isOfCluster ? material.key : undefined)

@@ -26,7 +26,7 @@ const seedStatus = z.object({
 export const SEED_STATUS = nodeCall('seed.status', nothing, seedStatus)
 
 /** Makes the called member a seed. In a secured cluster it carries the new certificate and the authority's key. */
-export const SEED_APPOINT: NodeCall<{ enrolment?: Enrolment | undefined }, object> = nodeCall(
+export const SEED_APPOINT: NodeCall<{ enrolment?: Enrolment }, object> = nodeCall(
   'seed.appoint',
   z.object({ enrolment: enrolment.optional() }),
   nothing,

@@ -10,17 +10,17 @@ import { LIMIT_FIELDS, memberLimits } from '../access/limits-schema.ts'
 const madeToken: z.ZodType<MadeToken> = z.object({
   id: z.string(),
   role: z.enum(ROLES),
-  name: z.exactOptional(z.string()),
-  uses: z.exactOptional(z.number()),
-  group: z.exactOptional(z.string()),
-  tags: z.exactOptional(z.record(z.string(), z.string())),
-  memberLimits: z.exactOptional(memberLimits),
-  resetsRights: z.exactOptional(z.boolean()),
-  authority: z.exactOptional(z.string()),
+  name: z.optional(z.string()),
+  uses: z.optional(z.number()),
+  group: z.optional(z.string()),
+  tags: z.optional(z.record(z.string(), z.string())),
+  memberLimits: z.optional(memberLimits),
+  resetsRights: z.optional(z.boolean()),
+  authority: z.optional(z.string()),
   createdAt: z.number(),
   expiresAt: z.number(),
-  serial: z.exactOptional(z.string()),
-  limits: z.exactOptional(z.object(LIMIT_FIELDS)),
+  serial: z.optional(z.string()),
+  limits: z.optional(z.object(LIMIT_FIELDS)),
 })
 
 const MADE = 'made'

@@ -65,7 +65,7 @@ export class TrustOffice {
     const limited = this.#limitedBy(order)
     const group = this.#groupOf(order)
     if (role === 'node' || role === 'seed') {
-      const terms = { role, name, uses, lifetimeMs, ...group, ...limited, ...(resetsRights && { resetsRights }) }
+      const terms = { role, name, uses, lifetimeMs, ...group, ...limited, resetsRights: resetsRights || undefined }
       const made = await invite(this.#renewer.issuer, terms, keep)
       const others = this.#otherSeeds().filter(({ status }) => status === 'alive')
       const seeds = [{ ...this.#gossip.self, swarmPort: this.#swarmPort }, ...others].slice(0, MAX_NAMED_SEEDS)
@@ -89,7 +89,7 @@ export class TrustOffice {
       throw fail('bad-request', { reason: isAsked ? 'a token for limited members has the role node' : '--allow needs --limited' })
     checkLimitsOf(isAsked ? 'limited' : role, order)
     if (!isAsked) return {}
-    return { memberLimits: { ...limitsIn(order), ...(services && { services: [...new Set(services)] }) } }
+    return { memberLimits: { ...limitsIn(order), services: services && [...new Set(services)] } }
   }
 
   /** The tags and the group of a join token. Errors: bad-request. */
@@ -102,7 +102,7 @@ export class TrustOffice {
       throw refuse('the token of a group has the role node or seed, and no name; one for seeds sets no tags')
     checkGivenTags(tags)
     if (group === undefined) return { tags }
-    return { group: group || pairs.toSorted().join() || DEFAULT_GROUP, ...(pairs.length === 0 ? {} : { tags }) }
+    return { group: group || pairs.toSorted().join() || DEFAULT_GROUP, tags: pairs.length === 0 ? undefined : tags }
   }
 
   /** The name of an access token. No machine may have it, because `revoke` would shut out both. Errors: name-reserved. */

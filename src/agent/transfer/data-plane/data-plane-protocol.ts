@@ -47,7 +47,7 @@ export interface WorkerOptions {
   /** Without `trust`, links go only to programs of this user and of root. */
   readonly isForOwnUser?: boolean
   /** Set on a member that only connects outwards. */
-  readonly outbound?: OutboundSettings | undefined
+  readonly outbound?: OutboundSettings
   readonly source: RangeSettings & { readonly maxConnections: number; readonly retries: number; readonly retryPauseMs: number }
 }
 
@@ -79,7 +79,7 @@ export interface NodeSettings extends WorkerOptions {
   /** The main thread holds the port, so this thread may end for a rest. */
   readonly isHosted?: boolean
   /** The state that the previous thread saved. Undefined if the store has not been opened since the agent started. */
-  readonly saved?: SavedState | undefined
+  readonly saved?: SavedState
 }
 
 /** The settings that can change while the worker runs. */

@@ -134,7 +134,7 @@ export type PublishInput =
       isKept?: boolean
       isFresh?: boolean
       hasTimes?: boolean
-      choice?: SourceChoice | undefined
+      choice?: SourceChoice
       orderedAt?: number
     } & Allowing)
   | UrlInput
@@ -143,7 +143,7 @@ export interface FetchOptions {
   /** The content is fetched for container images. If it is new to the store, it may be evicted when the disk gets full. */
   readonly isForImages?: boolean
   /** The real path that the content will be written to. The files that are there may hold most of it. */
-  readonly dest?: string | undefined
+  readonly dest?: string
   /** The id of the order that wants the content, for `lookAhead`. */
   readonly orderId?: string
   /** The ticket must lead to the content's head, even if the content is whole here. Its id alone proves no access. */
@@ -160,9 +160,9 @@ export interface VerifiedContent {
 export interface UrlInput {
   readonly url: string
   readonly headers?: Readonly<Record<string, string>>
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
   /** See `UrlSource`. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
   /** The `sha256:…`, `sha512:…` or `blake3:…` that the bytes must have. On a mismatch the content is never sealed. */
   readonly digest?: string
   /** The version that the source must have, from its first byte to its last. Otherwise the reading fails with `source-changed`. */
@@ -181,19 +181,19 @@ export interface UrlInput {
   /** The version that the parts were read from. They are used only if the source still has it. */
   readonly partsVersion?: string
   /** Called for a source with `digest` that is short enough to be read whole, before the store has it. Storing it may still fail. */
-  readonly onVerified?: ((content: VerifiedContent) => void) | undefined
+  readonly onVerified?: (content: VerifiedContent) => void
   /** The objects of a URL whose kind is listed. */
   readonly listing?: Listing
   /** Signs objects of the listing whose signatures the store has refused. */
-  readonly signAgain?: SignObjects | undefined
+  readonly signAgain?: SignObjects
 }
 
 export interface PublishOptions {
   /** See `NewContent`. */
-  readonly sentFrom?: string | undefined
+  readonly sentFrom?: string
   readonly name?: string
   /** Decides the publication's place in the queue for memory. */
-  readonly priority?: Priority | undefined
+  readonly priority?: Priority
   /** The approximate number of receivers. */
   readonly receivers?: number
   /** The content is published for container images rather than for a delivery. See `FetchOptions`. */

@@ -11,7 +11,7 @@ import type { Scratch } from './older-blob.ts'
 export type JobInput = 0 | 1
 
 export type DifferenceJob =
-  | { readonly kind: 'make'; readonly maxBytes: number; readonly isAny?: boolean | undefined }
+  | { readonly kind: 'make'; readonly maxBytes: number; readonly isAny?: boolean }
   | { readonly kind: 'apply'; readonly blobBytes: number }
 
 /** A job with its number and the shared memory of its inputs. */

@@ -23,7 +23,7 @@ const QUALITY = 6
 interface Making {
   readonly maxBytes: number
   /** The inputs are bytes of any kind, and no layers. */
-  readonly isAny?: boolean | undefined
+  readonly isAny?: boolean
   readonly scratch: Scratch
 }
 

@@ -22,7 +22,7 @@ export interface AuthorityOptions {
   /** Certificates in PEM. */
   readonly given: readonly string[]
   /** One source's further authorities, and its client certificate. */
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
 }
 
 /** The machine's store in different distributions. The first file that exists holds everything. */

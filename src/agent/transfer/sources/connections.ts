@@ -23,11 +23,11 @@ import { bareHost, portOf } from './location.ts'
 export interface ConnectionOptions {
   readonly allowAddress: AllowAddress
   /** Replaces `allowAddress` by `allowForMembers` with this list. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
   readonly proxies: ProxySettings
   /** Gives the context for checking certificates. Called only when there is one to check. */
   readonly trust: (tls?: SourceTls) => Promise<SecureContext>
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
   /** Timeout for a connection with all its steps, in milliseconds. */
   readonly connectTimeoutMs: number
 }

@@ -23,7 +23,7 @@ export interface ListedSource {
   /** The ctime of each directory, by its path. It changes when an entry is added, removed or renamed. */
   readonly directories: ReadonlyMap<string, bigint>
   /** The directory's path, if it has no files and the order does not allow that. */
-  readonly emptyAt?: string | undefined
+  readonly emptyAt?: string
   /** Reads the files of the last version that was sent. Undefined if they are not known. */
   readonly lastFiles?: () => FileList | undefined
 }

@@ -32,10 +32,10 @@ export function identify(status: number, headers: IncomingHttpHeaders): Identity
   const age = Date.parse(headers.date ?? '') - Date.parse(lastModified ?? '')
   return {
     kind: 'http',
-    ...(etag === undefined ? {} : { etag }),
-    ...(lastModified === undefined ? {} : { lastModified }),
+    etag,
+    lastModified,
     isDateStrong: age >= 1000,
-    ...(coding === undefined || coding === 'identity' ? {} : { coding }),
+    coding: coding === undefined || coding === 'identity' ? undefined : coding,
     totalBytes: status === 206 ? rangeOf(headers)?.total : contentLength(headers),
   }
 }

@@ -30,7 +30,7 @@ export interface HttpClient extends HttpTarget {
   /** Longest wait for the head of an answer, and for the next bytes of its body, in milliseconds. */
   readonly idleTimeoutMs: number
   /** Replaces `idleTimeoutMs` for the head of an answer. */
-  readonly headTimeoutMs?: number | undefined
+  readonly headTimeoutMs?: number
   readonly signal: AbortSignal
   /** Ends all connections of its own. */
   readonly close: () => void

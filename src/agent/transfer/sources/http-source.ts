@@ -12,6 +12,7 @@
  *
  * It is neither a cache nor a browser: it keeps no cookies, and stores a content coding without decoding it.
  */
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { Blake3Hasher } from '../../../system/native/blake-hash.ts'
 import { onAbort } from '../../../system/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../../../system/errors.ts'
@@ -51,12 +52,12 @@ export interface HttpSourceOptions extends Partial<RetrySettings> {
   /** Decides which addresses may be connected to. By default all are allowed, except link-local addresses and metadata services. */
   readonly allowAddress?: AllowAddress
   /** Replaces `allowAddress` by `allowForMembers` with this list. Unlike a function, it can be passed between threads. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
   /** Certificates in PEM of authorities that are trusted beside those of Node and of this machine. */
   readonly authorities?: readonly string[]
   /** A file with further trusted authorities. */
   readonly caFile?: string
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
   /** The proxies that lead to sources. Default: none. */
   readonly proxies?: ProxySettings
   readonly maxRedirects?: number
@@ -65,22 +66,20 @@ export interface HttpSourceOptions extends Partial<RetrySettings> {
   /** Longest wait for the next byte, the first one included, in milliseconds. */
   readonly idleTimeoutMs?: number
   /** Replaces `idleTimeoutMs` for the head of an answer. */
-  readonly headTimeoutMs?: number | undefined
+  readonly headTimeoutMs?: number
   /** Called when the end of a content cannot be told from a cut connection. */
   readonly onDoubtfulEnd?: () => void
   /** The result of `openConnections`, for many fetches from one server. Without it each fetch has its own connections. */
-  readonly connections?: Connections | undefined
+  readonly connections?: Connections
   /** Gives the URL with a new signature, or undefined. A refused request is made once more with it. */
-  readonly renewUrl?: (() => Promise<string | undefined>) | undefined
+  readonly renewUrl?: () => Promise<string | undefined>
 }
 
 const DEFAULTS = {
   headers: {},
   allowAddress: allowAllButMetadata,
-  memberSources: undefined,
   authorities: [],
   caFile: '',
-  tls: undefined,
   proxies: NO_PROXIES,
   retries: 5,
   retryPauseMs: 250,
@@ -89,14 +88,12 @@ const DEFAULTS = {
   maxRedirects: 10,
   connectTimeoutMs: 10_000,
   idleTimeoutMs: 30_000,
-  headTimeoutMs: undefined,
   onRetry: () => undefined,
   onDoubtfulEnd: () => undefined,
-  connections: undefined,
-  renewUrl: undefined,
-} satisfies Required<HttpSourceOptions>
+} satisfies HttpSourceOptions
 
-type Settings = Required<HttpSourceOptions>
+/** The options with their defaults. */
+export type HttpSettings = HttpSourceOptions & Required<Pick<HttpSourceOptions, keyof typeof DEFAULTS>>
 
 /** Makes the source for a URL. Throws `source-unsupported` unless it is one of http or https. Nothing is opened yet. */
 export function createSource(location: string, options: HttpSourceOptions = {}): Source {
@@ -159,8 +156,8 @@ export function clientFor(url: URL, options: HttpSourceOptions, signal: AbortSig
   return { ...targetOf(url, headers), connections, maxRedirects, idleTimeoutMs, headTimeoutMs, signal, close }
 }
 
-export function withDefaults(options: HttpSourceOptions): Required<HttpSourceOptions> {
-  return { ...DEFAULTS, ...options }
+export function withDefaults(options: HttpSourceOptions): HttpSettings {
+  return { ...DEFAULTS, ...defined(options) }
 }
 
 /** A part that the caller verifies by the digest of the whole. */
@@ -178,7 +175,7 @@ interface Part {
 /** One fetch of one URL, over as many requests as it takes. */
 class HttpFetch {
   #client: HttpClient
-  readonly #settings: Settings
+  readonly #settings: HttpSettings
   readonly #startOffset: number
   /** The caller wants exactly this version. Another validator is refused even if the bytes are the same. */
   readonly #isVersionGiven: boolean
@@ -201,7 +198,7 @@ class HttpFetch {
   #isBounded: boolean
   readonly #retrying: Retrying
 
-  constructor(client: HttpClient, settings: Settings, options: OpenOptions | ProvenPart, held?: Identity) {
+  constructor(client: HttpClient, settings: HttpSettings, options: OpenOptions | ProvenPart, held?: Identity) {
     const { offset = 0 } = options
     const validator = 'validator' in options ? options.validator : undefined
     this.#isProven = 'isProven' in options

@@ -11,7 +11,7 @@ export class TransientError extends Error {
   /** True when the body ended early but cleanly, so the server thinks that it has sent all. */
   readonly isShort: boolean
 
-  constructor(message: string, options: { retryAfterMs?: number | undefined; isShort?: boolean; cause?: unknown } = {}) {
+  constructor(message: string, options: { retryAfterMs?: number; isShort?: boolean; cause?: unknown } = {}) {
     super(message, { cause: options.cause })
     this.retryAfterMs = options.retryAfterMs
     this.isShort = options.isShort ?? false

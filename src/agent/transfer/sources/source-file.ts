@@ -24,7 +24,7 @@ export interface SourceFile {
   /** The stamp from when the file was listed. It is renewed when the file has been read. */
   stamp: FileStamp
   /** The result of `marksOf` (steady-file.ts) when its length was noted. */
-  readonly marks?: number | undefined
+  readonly marks?: number
 }
 
 /** Whether a file was last changed at least one tick before `at`, ms since 1970. Only then does a later change give it another stamp. */

@@ -11,11 +11,11 @@ export interface SourceTls {
   /** Certificates in PEM, trusted beside the machine's. */
   readonly authorities: readonly string[]
   /** The client certificate and its key, in PEM. */
-  readonly client?: { readonly cert: string; readonly key: string } | undefined
+  readonly client?: { readonly cert: string; readonly key: string }
   /** With false, any certificate is accepted. */
   readonly isVerified: boolean
   /** The source's own proxies, in place of the agent's. They count for plain HTTP too. */
-  readonly proxies?: ProxySettings | undefined
+  readonly proxies?: ProxySettings
 }
 
 /** OpenSSL's codes for a certificate chain that ends at no trusted authority. */

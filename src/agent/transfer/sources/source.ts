@@ -25,9 +25,9 @@ export interface OpenOptions extends FetchOptions {
   /** The first byte wanted; 0 when left out. Above 0 it needs the validator of the bytes before it. */
   readonly offset?: number
   /** The version that must still be there; otherwise `source-changed`. */
-  readonly validator?: Validator | undefined
+  readonly validator?: Validator
   /** The bytes just before the offset, if the caller has them. A source that cannot prove where a transfer begins compares them. */
-  readonly lastBytes?: Uint8Array | undefined
+  readonly lastBytes?: Uint8Array
 }
 
 /** The wanted range of a content that the caller verifies as a whole by its digest. */
@@ -35,7 +35,7 @@ export interface PartOptions extends FetchOptions {
   /** The first byte wanted. */
   readonly offset: number
   /** The byte before which it ends; the end of the content when left out. */
-  readonly end?: number | undefined
+  readonly end?: number
 }
 
 /** A place to read one content from; it can be opened any number of times, also at the same time. */
@@ -77,7 +77,7 @@ export interface SourceStream {
   /** The body has no length and ends with its connection, and the source cannot be asked for more. So a cut would go unnoticed. */
   readonly mayBeCut?: boolean
   /** The source says that it gives ranges, or has just given one. */
-  readonly ranges?: 'offered' | 'given' | undefined
+  readonly ranges?: 'offered' | 'given'
   /**
    * The bytes from the offset on, in order, each exactly once. An array is valid until the next one is requested.
    * The iteration ends only when the content is whole, and otherwise throws a PolycastError. It can be read once. Leaving the loop early

@@ -81,7 +81,7 @@ export class ContentLocation {
     const { data, loans, pages } = this.#content
     const placed = this.#content.load().placements.map((placement) => this.#sourceAt(placement))
     return [...placed, ...(this.#kept?.sources(data) ?? []), ...(loans.isEmpty ? [] : [loans]), data].map((source: ByteSource) => ({
-      ...(source.onBad && { onBad: source.onBad }),
+      onBad: source.onBad,
       read(buffer, position) {
         pages.used(position, buffer.length)
         return source.read(buffer, position)

@@ -48,20 +48,20 @@ export interface StoreOptions {
 export interface NewContent {
   readonly name: string
   /** Files of this machine in which the content's bytes stay. */
-  readonly source?: PlacedSource | undefined
+  readonly source?: PlacedSource
   /**
    * The path that the content is read from for a delivery. The content is removed once a later version of that path was sent, unless it is
    * needed, pinned, or has come in another way too.
    */
-  readonly sentFrom?: string | undefined
+  readonly sentFrom?: string
   /** Bytes of disk that the content takes, if it has holes. */
-  readonly diskBytes?: number | undefined
+  readonly diskBytes?: number
   /** Whether the content is here only for container images, not for a delivery. */
-  readonly isForImages?: boolean | undefined
+  readonly isForImages?: boolean
   /** The path that the content will be written to. A directory leaves its unchanged chunks in the delivered files there. */
-  readonly dest?: string | undefined
+  readonly dest?: string
   /** Chunks of other files at that path, for `reuse`. */
-  readonly present?: PresentChunks | undefined
+  readonly present?: PresentChunks
 }
 
 /** Something that a store did or noticed by itself. Used for the log and the metrics. */

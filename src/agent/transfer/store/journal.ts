@@ -34,25 +34,25 @@ export interface SentFrom {
 export interface ContentRecord {
   /** The swarm id in hex, also the name of the content's directory. */
   readonly id: string
-  readonly contentId?: string | undefined
+  readonly contentId?: string
   readonly name: string
   readonly mediaType: string
-  readonly totalBytes?: number | undefined
+  readonly totalBytes?: number
   readonly chunkCount: number
   /** Milliseconds since 1970, as is `usedAt`. */
   readonly createdAt: number
   readonly usedAt: number
   readonly isPinned: boolean
   /** The path of the machine that holds its bytes, where the data file does not. */
-  readonly placedAt?: string | undefined
+  readonly placedAt?: string
   /** The data file's stamp. Set when all chunks were verified, written and synced. */
-  readonly complete?: FileStamp | undefined
+  readonly complete?: FileStamp
   /** Bytes of disk that a complete content takes in the store, if they were measured. */
-  readonly takenBytes?: number | undefined
+  readonly takenBytes?: number
   /** Set for contents of container images. */
-  readonly image?: ImageUse | undefined
+  readonly image?: ImageUse
   /** See `NewContent.sentFrom`. */
-  readonly sent?: SentFrom | undefined
+  readonly sent?: SentFrom
 }
 
 /** One record of the journal. */

@@ -22,6 +22,7 @@ import * as fs from 'node:fs'
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { errorCode, isRecord, parseJson } from '../../../core/lib/unknown-values.ts'
 import { fail } from '../../../system/errors.ts'
 import { readSystemFile } from '../../../system/memory/process-limits.ts'
@@ -77,7 +78,7 @@ export interface DirectoryLock {
  * over all the same (this process was stopped for long, or somebody removed the file): nothing may be written from then on.
  */
 export async function lockDirectory(directory: string, onLost: () => void, given: Partial<LockOptions> = {}): Promise<DirectoryLock> {
-  const options = { ...DEFAULTS, ...given }
+  const options = { ...DEFAULTS, ...defined(given) }
   const path = join(directory, 'lock')
   const self = describeSelf(directory)
   await acquire(directory, 'lock', self, options)

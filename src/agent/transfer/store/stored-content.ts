@@ -265,8 +265,8 @@ export class Content implements StoredContent, ContentCore {
       usedAt: this.usedAt,
       path: this.placedAt ?? this.path,
       ...this.#kept(),
-      ...(this.image === undefined ? {} : { isForImages: true }),
-      ...(this.#damage !== undefined && { damage: this.#damage }),
+      isForImages: this.image && true,
+      damage: this.#damage,
     }
   }
 

@@ -80,7 +80,7 @@ export async function readVerified(
   const start = manifest.chunkOffset(firstChunk)
   const [main, ...others] = sources as [ByteSource, ...ByteSource[]]
   const read = await readOrNothing(main, buffer, start)
-  const retries: { chunk: number; bytes: Uint8Array; left: readonly ByteSource[]; good?: ByteSource | undefined }[] = []
+  const retries: { chunk: number; bytes: Uint8Array; left: readonly ByteSource[]; good?: ByteSource }[] = []
   for (let chunk = firstChunk; chunk < firstChunk + count; chunk++) {
     const at = manifest.chunkOffset(chunk) - start
     const bytes = buffer.subarray(at, at + manifest.chunkBytes(chunk))

@@ -21,7 +21,7 @@ export interface SourceWatchOptions extends TreeOptions {
   /** How long the source must be still. */
   readonly pauseMs: number
   /** A directory without files is delivered too. */
-  readonly allowEmpty?: boolean | undefined
+  readonly allowEmpty?: boolean
   /** The members cannot keep single files of the version before, so a file that is held back holds up all others. */
   readonly isWhole?: boolean
   /** Delivered files are hashed, and a change that leaves their bytes the same does not count. */

@@ -22,11 +22,11 @@ type Watcher = Pick<fs.FSWatcher, 'close' | 'on'>
 
 export interface TreeOptions {
   /** Rules in the manner of `.gitignore`. They follow those of the directory's own file. */
-  readonly exclude?: readonly string[] | undefined
+  readonly exclude?: readonly string[]
   /** The names of several sources in the directory. Its other entries are not looked at, and a link among these is followed. */
-  readonly sources?: readonly string[] | undefined
+  readonly sources?: readonly string[]
   /** Links below the path are followed. A link at the path itself always is, as by `send`. */
-  readonly copyLinks?: boolean | undefined
+  readonly copyLinks?: boolean
   /** Ends all waiting: the methods reject then. */
   readonly signal: AbortSignal
   /** Tells the user something, in one sentence. */

@@ -18,7 +18,7 @@ export interface BatchRules {
   /** Absent members pause the rollout only once another member is ready, since they may be back before the window opens. */
   readonly hasWindow?: boolean
   /** Members with a rank above 0 take their turns after all others, one at a time, and the highest rank last. */
-  readonly lastRankOf?: ((name: string) => number) | undefined
+  readonly lastRankOf?: (name: string) => number
 }
 
 export class Batches {

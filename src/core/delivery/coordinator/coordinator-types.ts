@@ -40,9 +40,9 @@ export interface KnownMember {
   readonly isSeed?: boolean
   readonly address: string
   /** Set if the member cannot come back, and gives the reason. No order waits for the member then. */
-  readonly loss?: Failure | undefined
+  readonly loss?: Failure
   /** Set if the member will soon either join or get a `loss`. An order waits for that beyond the grace period. */
-  readonly isAwaited?: true | undefined
+  readonly isAwaited?: true
 }
 
 /** The ticket that the receivers get. An order with nothing to fetch has a supply that is always open and never renewable. */
@@ -121,7 +121,7 @@ export type ReceiverRequest =
   /** `delivery.confirm`: does the order stand? */
   | { type: 'confirm'; member: string }
   /** `delivery.ready`: the member has the content. Is it its turn? With `opensInMs` it wants no turn before its window opens. */
-  | { type: 'ready'; member: string; attempt: number; opensInMs?: number | undefined }
+  | { type: 'ready'; member: string; attempt: number; opensInMs?: number }
   /** `delivery.receipt`. */
   | { type: 'receipt'; member: string; attempt: number; receipt: MemberReceipt }
 
@@ -170,7 +170,7 @@ export type CoordinatorOutput<Request> =
 /** A call to a member. `offer` stands for every call that makes an offer, `ask` is `delivery.ask`, and `cancel` is `delivery.cancel`. */
 export type Call = { readonly member: string } &
   /** `retryOf` is the time of the member's failed receipt. A member that still has that receipt carries the order out again. */
-  ({ readonly method: 'offer' | 'ask'; readonly retryOf?: number | undefined } | { readonly method: 'cancel'; readonly error: Failure })
+  ({ readonly method: 'offer' | 'ask'; readonly retryOf?: number } | { readonly method: 'cancel'; readonly error: Failure })
 
 export type CallResult =
   /** `tookOver` names the older rollout that the member has given up for this one. */
@@ -203,7 +203,7 @@ export interface MemberProgress {
   readonly state: MemberState
   readonly haveBytes: number
   /** Set while the member is ready and waits for its window: the time at which that opens, by this node's wall clock. */
-  readonly windowAt?: number | undefined
+  readonly windowAt?: number
   /** The mount point of its destination's file system, while that hangs. A change of it is no change of progress. */
-  readonly hungDisk?: string | undefined
+  readonly hungDisk?: string
 }

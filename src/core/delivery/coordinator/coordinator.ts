@@ -252,7 +252,7 @@ export class Coordinator<Request> {
     if (status === 'failed' || (phase.is !== 'running' && status !== 'done')) return { state: 'over', error: whyOver(options, member) }
     if (request.type === 'ready' && this.#run?.ready(recipient!, request) !== true) return { state: 'waiting' }
     const isFirst = request.type === 'ready' && this.#run?.policy.isFirstDue === true
-    return { state: 'standing', ageMs: Math.max(0, now - order.givenAt), ...(isFirst && { isFirst }) }
+    return { state: 'standing', ageMs: Math.max(0, now - order.givenAt), isFirst: isFirst || undefined }
   }
 
   /** Makes the changes of phase that follow from the state. */
@@ -346,8 +346,8 @@ export class Coordinator<Request> {
       at: order.createdAt + Math.max(0, now - order.givenAt),
       isCancelled,
       sentBytes: supply.sentBytes(),
-      ...(error === undefined ? {} : { error }),
-      ...(untold.length === 0 ? {} : { untold }),
+      error,
+      untold: untold.length === 0 ? undefined : untold,
     })
     this.#context.emit({ type: 'sync' })
   }

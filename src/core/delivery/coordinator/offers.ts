@@ -205,7 +205,7 @@ export class Offers<Request> {
   #call(contact: Contact, method: 'offer' | 'ask'): void {
     const { now, options } = this.#context
     const { recipient } = contact
-    const call: Call = { member: recipient.name, method, ...(recipient.retryOf !== undefined && { retryOf: recipient.retryOf }) }
+    const call: Call = { member: recipient.name, method, retryOf: recipient.retryOf }
     contact.stage = 'calling'
     // An offer to an unknown name goes nowhere.
     if (method === 'offer' && options.members.get(recipient.name) !== undefined) recipient.mayRun = true

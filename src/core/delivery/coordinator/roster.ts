@@ -11,15 +11,15 @@ export interface Recipient {
   readonly receipt: MemberReceipt | undefined
   readonly isLive: boolean
   /** As in `MemberProgress`. */
-  readonly windowAt?: number | undefined
+  readonly windowAt?: number
   /** It has been told that it is its turn. Only rollouts that take ready members first note this. */
   readonly hasBegun?: boolean
   /** It may be carrying the order out: an offer was sent to it, and it has not reported the end. */
   mayRun: boolean
   /** The reason why the last call did not reach the member; undefined if it did. */
-  unreachedFor?: string | undefined
+  unreachedFor?: string
   /** As in `MemberProgress`. */
-  hungDisk?: string | undefined
+  hungDisk?: string
   /** The time of the failed receipt that a standing order is trying to replace. */
   retryOf?: number
 }
@@ -129,7 +129,7 @@ export class Roster {
       name,
       state,
       haveBytes,
-      ...(windowAt !== undefined && { windowAt }),
+      windowAt,
     }))
     this.#changed.clear()
     return changes

@@ -402,7 +402,7 @@ export class RunningDelivery<Request> {
   #forget(recipient: Recipient, isOff = false): void {
     this.roster.remove(recipient)
     this.#release(recipient)
-    this.#context.record({ t: 'order-member-gone', member: recipient.name, ...(isOff && { isOff }) })
+    this.#context.record({ t: 'order-member-gone', member: recipient.name, isOff: isOff || undefined })
     this.#due.step = true
   }
 

@@ -138,7 +138,7 @@ export class TurnPolicy<Request> {
     this.#isThrough = true
     const members = Object.fromEntries(this.#roster.all().map(({ name, receipt }) => [name, receipt ?? null]))
     const isWell = hasWorked({ ...this.#context.options.order, members })
-    this.#context.record({ t: 'order-through', ...(isWell && { hasStoodWell: true }) })
+    this.#context.record({ t: 'order-through', hasStoodWell: isWell ? true : undefined })
   }
 
   /** Carries out an operator's command. */

@@ -13,9 +13,9 @@ export interface ReleaseEntry {
   readonly rank: number
   readonly selector: string
   /** Undefined until the source has been read. For an undo, the content that it returns to. */
-  readonly contentId?: string | undefined
+  readonly contentId?: string
   /** For an undo: the delivery that it takes back. */
-  readonly undoes?: string | undefined
+  readonly undoes?: string
   readonly verdict: Verdict
   /** Every member has it. */
   readonly isComplete: boolean

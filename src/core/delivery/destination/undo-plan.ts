@@ -10,11 +10,11 @@ import type { Step } from './release-history.ts'
 
 export interface UndoWish {
   /** The delivery to take back; by default the last release. */
-  readonly undoes?: string | undefined
+  readonly undoes?: string
   /** The id of a delivery, or the beginning of a content id; by default the last good release. */
-  readonly toRelease?: string | undefined
+  readonly toRelease?: string
   /** By default that of the release which is taken back. */
-  readonly selector?: string | undefined
+  readonly selector?: string
 }
 
 export type UndoPlan<Entry extends ReleaseEntry> =

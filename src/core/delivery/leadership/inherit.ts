@@ -35,7 +35,7 @@ export function inherit(replica: Led, own: ReplicatedOrder | undefined, now: num
 
 /** The receipt of a member that joined the order under the other coordinator, so that the end here has written none for it. */
 function stoppedBy({ at, error }: OrderEnd, member: string): MemberReceipt {
-  return { member, status: 'failed', ...(error && { error }), totalBytes: 0, receivedBytes: 0, reusedBytes: 0, durationMs: 0, at }
+  return { member, status: 'failed', error, totalBytes: 0, receivedBytes: 0, reusedBytes: 0, durationMs: 0, at }
 }
 
 /** The members whose receipts came to this node while it was cut off from the other coordinator. */

@@ -149,7 +149,7 @@ export type LeadershipInput<Order = ReplicatedOrder> =
   | { readonly type: 'member-changed'; readonly name: string }
   | { readonly type: 'replica-changed'; readonly id: string }
   /** The ledger has recorded a change of an order, or of one of its members. */
-  | { readonly type: 'order-changed'; readonly id: string; readonly member?: string | undefined }
+  | { readonly type: 'order-changed'; readonly id: string; readonly member?: string }
   /** A receiver says that another node coordinates the order. */
   | { readonly type: 'doubt'; readonly id: string }
   /** The caller chooses `token`, which the answer repeats. */

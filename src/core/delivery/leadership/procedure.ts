@@ -20,8 +20,8 @@ export type Step<Phase> = Result | { readonly phase: Phase; readonly request: Re
 export interface Watch {
   readonly coordinator: string
   /** When the coordinator was found to be gone, or not to know the order. */
-  goneAt?: number | undefined
-  obstacle?: Obstacle | undefined
+  goneAt?: number
+  obstacle?: Obstacle
 }
 
 /** The changes of one order that are not written yet. */

@@ -100,7 +100,7 @@ export function coordinatorOf({ driver, origin }: Pick<Inbound<unknown, unknown>
 /** An order as it is compared with others. */
 export function givenOrderOf(record: Inbound<Pick<GivenOrder, 'rank' | 'isRanked'>, unknown>): GivenOrder {
   const { id, origin, order, rank, receivedAt, givenAt = receivedAt } = record
-  return { id, from: origin.name, ...order, ...(rank !== undefined && { rank }), ...rankOf(record), givenAt, arrivedAt: receivedAt }
+  return { id, from: origin.name, ...order, rank, ...rankOf(record), givenAt, arrivedAt: receivedAt }
 }
 
 function forgetOldest<T>(map: Map<string, T>, limit: number, mayGo: (value: T) => boolean): void {

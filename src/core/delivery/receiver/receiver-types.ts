@@ -47,18 +47,18 @@ export interface Failure {
 export interface CoordinatorCall {
   readonly request: number
   readonly id: string
-  readonly from: { readonly name: string; readonly address: string; readonly hasSeedRole?: boolean | undefined }
-  readonly lead?: { readonly origin: string; readonly term: number } | undefined
+  readonly from: { readonly name: string; readonly address: string; readonly hasSeedRole?: boolean }
+  readonly lead?: { readonly origin: string; readonly term: number }
 }
 
 /** A coordinator's offer of an order (docs/specs/03-deliveries.md §2). */
 export interface Offer<Terms> extends CoordinatorCall {
   readonly attempt: number
-  readonly anewFrom?: number | undefined
-  readonly order?: { readonly series: string; readonly number: number; readonly ageMs: number } | undefined
-  readonly remainingMs?: number | undefined
+  readonly anewFrom?: number
+  readonly order?: { readonly series: string; readonly number: number; readonly ageMs: number }
+  readonly remainingMs?: number
   /** The time of a failed receipt. If the member still has that receipt, it carries the order out again. */
-  readonly retryOf?: number | undefined
+  readonly retryOf?: number
   readonly terms: Terms
 }
 
@@ -92,13 +92,13 @@ export type Step =
 export type RunStage = Step['name'] | 'window' | 'turn' | 'confirmation' | 'behind' | 'queued' | 'committing' | 'ended'
 
 export interface StepResult<Receipt> {
-  readonly path?: string | undefined
-  readonly contentId?: string | undefined
+  readonly path?: string
+  readonly contentId?: string
   readonly isWritten?: boolean
   /** From `fetch`: the place has the content already, so the order is done without a turn or a window. */
-  readonly isInPlace?: boolean | undefined
+  readonly isInPlace?: boolean
   /** From `fetch` after a restart: the switch was taken back and has proved nothing, so the run starts over. */
-  readonly isInconclusive?: boolean | undefined
+  readonly isInconclusive?: boolean
   readonly receipt?: Receipt
 }
 
@@ -114,11 +114,11 @@ export type ReceiverInput<Terms, Receipt> =
   /** The result of `check`: the terms to record, or the reason to refuse the offer. */
   | { readonly type: 'checked'; readonly request: number; readonly result: { terms: Terms } | { failure: Failure } }
   /** The result of `call`. When the coordinator acknowledges a receipt, neither `consent` nor `failure` is set. */
-  | { readonly type: 'answered'; readonly call: number; readonly consent?: Consent | undefined; readonly failure?: Failure }
+  | { readonly type: 'answered'; readonly call: number; readonly consent?: Consent; readonly failure?: Failure }
   /** The result of `record`. */
   | { readonly type: 'recorded'; readonly write: number; readonly failure?: Failure }
   /** The result of `audit`: the receipt that replaces `done` if files are missing. */
-  | { readonly type: 'audited'; readonly id: string; readonly loss?: Receipt | undefined }
+  | { readonly type: 'audited'; readonly id: string; readonly loss?: Receipt }
   /** The results of `step`. */
   | { readonly type: 'step-done'; readonly run: number; readonly step: Step['name']; readonly result: StepResult<Receipt> }
   | { readonly type: 'step-failed'; readonly run: number; readonly step: Step['name']; readonly failure: Failure }

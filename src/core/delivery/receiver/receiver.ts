@@ -178,7 +178,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
   #audit(record: Inbound<Terms, Receipt>, failure?: Failure): void {
     if (this.#audits.has(record.id)) return
     this.#audits.set(record.id, [])
-    this.#context.outputs.push({ type: 'audit', record, ...(failure && { failure }) })
+    this.#context.outputs.push({ type: 'audit', record, failure })
   }
 
   #correctOutdated(): void {
@@ -291,7 +291,7 @@ export class Receiver<Terms extends OrderTerms, Receipt extends OrderOutcome> {
     const tookOver = this.#takeOver(inbound)
     context.record(id, { t: 'inbound', inbound }, (failure) => {
       if (failure !== undefined) this.#refuse(offer, failure)
-      else context.outputs.push({ type: 'answer', request, result: { state: 'running', ...(tookOver !== undefined && { tookOver }) } })
+      else context.outputs.push({ type: 'answer', request, result: { state: 'running', tookOver } })
     })
     this.#running.get(id)?.reception.drop()
     this.#reports.delete(id)

@@ -1,4 +1,5 @@
 /** The state that the parts of the broadcast machine share: the node's name, the members, the counters, and the outputs. */
+import { defined } from '../../lib/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { encodeBroadcastMessage, TYPES } from './broadcast-codec.ts'
 import type { BroadcastMessage, BroadcastMessageType } from './broadcast-messages.ts'
@@ -58,7 +59,7 @@ export class BroadcastState {
     this.node = node
     this.random = random
     this.slowdown = slowdown
-    this.settings = settings === undefined ? DEFAULT_BROADCAST_SETTINGS : { ...DEFAULT_BROADCAST_SETTINGS, ...settings }
+    this.settings = settings === undefined ? DEFAULT_BROADCAST_SETTINGS : { ...DEFAULT_BROADCAST_SETTINGS, ...defined(settings) }
     this.members = new MemberDirectory(node)
     this.#roundTripMs = this.settings.firstRoundTripMs
   }

@@ -2,6 +2,7 @@
  * The state that the parts of a `SerfMachine` share: the clocks, the table of members, the queues, and the outputs. It sends this layer's
  * messages, but makes no decisions about members.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { copyBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
@@ -57,7 +58,7 @@ export class SerfState {
   constructor(options: SerfOptions, now: number) {
     const { node, endpoint, tags, versions, random, messageBytes } = options
     this.options = options
-    this.limits = { ...DEFAULT_SERF_LIMITS, ...options.serfLimits }
+    this.limits = { ...DEFAULT_SERF_LIMITS, ...defined(options.serfLimits) }
     assert(this.limits.eventBuffer <= MAX_EVENT_SLOTS && this.limits.maxEventsAtOnce <= 1024, 'no more events than others take of a state')
     this.times = { ...SERF_TIMES, ...options.times }
     this.random = random.fork('serf')

@@ -16,6 +16,7 @@
  *
  * This file only hands inputs to the parts. Membership (`../swim/swim.ts`), packets and streams are handled elsewhere.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { equalBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
@@ -60,7 +61,7 @@ export class StateMachine {
   #upAt = -Infinity
 
   constructor(options: StateOptions, now: number) {
-    const settings = { ...DEFAULT_STATE_SETTINGS, ...options.settings }
+    const settings = { ...DEFAULT_STATE_SETTINGS, ...defined(options.settings) }
     this.#settings = settings
     this.#random = options.random
     this.#live = new MemberDirectory(options.node)

@@ -2,6 +2,7 @@
  * The state that the parts of a `SwimMachine` share: the members, the queue of broadcasts, the suspicions, the awareness, and the outputs.
  * It makes no decisions. It does assemble packets, because every packet carries broadcasts along.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { equalBytes } from '../../lib/bytes.ts'
 import { Awareness } from './awareness.ts'
@@ -50,7 +51,7 @@ export class SwimState {
   constructor(options: SwimOptions, now: number) {
     const { node, endpoint, meta, versions, profile, random } = options
     this.options = options
-    this.limits = { ...DEFAULT_SWIM_LIMITS, ...options.limits }
+    this.limits = { ...DEFAULT_SWIM_LIMITS, ...defined(options.limits) }
     this.profile = profile
     this.random = random.fork('times')
     this.awareness = new Awareness(profile.awarenessMaxMultiplier)

@@ -4,6 +4,7 @@
  *
  * It has no sockets. `core/gossip/broadcast` decides which members get an event by multicast, and serves the others.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { clusterHash, type BeaconCipher } from '../reach/group-datagram.ts'
 import { nodeOf } from '../reach/reach-machine.ts'
@@ -68,7 +69,7 @@ export class EventGroup {
 
   constructor(options: EventGroupOptions) {
     this.#options = options
-    this.#limits = { ...EVENT_GROUP_LIMITS, ...options.limits }
+    this.#limits = { ...EVENT_GROUP_LIMITS, ...defined(options.limits) }
     this.#cluster = clusterHash(options.cluster)
     this.#node = nodeOf(options.name)
   }

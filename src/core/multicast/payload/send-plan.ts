@@ -12,6 +12,7 @@
  * Joining and leaving cost one step per chunk, and so does the next hand-out. Handing out passes over the chunks once for each distinct
  * count of receivers. Each count has a cursor, which moves forward until something changes behind it.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { MAX_CHUNKS } from '../../content/limits.ts'
 import { assert } from '../../lib/assert.ts'
 import { Bitfield } from '../../lib/bitfield.ts'
@@ -80,7 +81,7 @@ export class SendPlan {
   #handedOut = 0
 
   constructor(options: Partial<SendPlanOptions> = {}) {
-    this.#options = { ...DEFAULT_SEND_PLAN_OPTIONS, ...options }
+    this.#options = { ...DEFAULT_SEND_PLAN_OPTIONS, ...defined(options) }
     assert(this.#options.minReceivers >= 1 && this.#options.minLateReceivers >= 1, 'nothing is sent that nobody lacks')
   }
 

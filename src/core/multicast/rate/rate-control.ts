@@ -19,6 +19,7 @@
  *
  * Unlike TFMCC and NORM-CC, it uses no equation of loss and round trip, and elects no limiting receiver: any receiver's report can cut.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate-options.ts'
 import { ReceiverPath } from './receiver-path.ts'
 import { SendMeter } from './send-meter.ts'
@@ -160,7 +161,7 @@ export class SessionRate implements RateControl {
   #counts = { cuts: 0, yields: 0, overrunCuts: 0, trialsUndone: 0, silences: 0, reportsUnread: 0 }
 
   constructor(options: Partial<RateOptions>, now: number) {
-    this.#options = { ...DEFAULT_RATE_OPTIONS, ...options }
+    this.#options = { ...DEFAULT_RATE_OPTIONS, ...defined(options) }
     const { initialBytesPerSec, knownBytesPerSec, mostBytesPerSec, leastBytesPerSec, mode } = this.#options
     this.#mostBytesPerSec = mostBytesPerSec
     // The network may have changed, or another flow may use it. So a known rate is reached only after a round at half of it.

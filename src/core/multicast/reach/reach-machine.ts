@@ -5,6 +5,7 @@
  * This file combines the links, and `link-reach.ts` has the protocol. Sockets and interfaces are in `agent/transfer/multicast/reach`, and
  * `multicast-diagnosis.ts` explains why something does not arrive. The table's users decide how to send.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { hashUnits } from '../../lib/text-hash.ts'
@@ -48,7 +49,7 @@ export class ReachMachine {
 
   constructor(options: ReachOptions, random: Random) {
     this.#options = options
-    this.#limits = { ...REACH_LIMITS, ...options.limits }
+    this.#limits = { ...REACH_LIMITS, ...defined(options.limits) }
     this.#random = random
     this.#cluster = clusterHash(options.cluster)
     this.#node = nodeOf(options.name)

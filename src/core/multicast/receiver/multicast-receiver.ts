@@ -13,6 +13,7 @@
  *
  * This file has joining, the timers of requests and reports, the status packets and the end. `block-receiver.ts` handles the blocks.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { utf8Encode } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'
@@ -119,7 +120,7 @@ export class MulticastReceiver {
     assert(options.app.length <= MAX_APP_BYTES, 'at most 1100 bytes of needs')
     assert(utf8Encode(options.name).length <= MAX_NAME_BYTES, 'a name of at most 255 bytes')
     this.#options = options
-    this.#limits = { ...DEFAULT_RECEIVER_LIMITS, ...options.limits }
+    this.#limits = { ...DEFAULT_RECEIVER_LIMITS, ...defined(options.limits) }
     this.#random = options.random
     this.#sessionId = sessionIdBytes(options.parameters.sessionId)
     this.#sessionWords = new DataView(Uint8Array.from(this.#sessionId).buffer)

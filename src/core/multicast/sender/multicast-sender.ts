@@ -23,6 +23,7 @@
  * Everything is sent to the group, and never to the address that a packet claims to come from. This file has membership, feedback, status
  * packets, and the start and end. `block-sender.ts` handles blocks and datagrams.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { Timers } from '../../lib/timers.ts'
 import { isWireError } from '../../wire/wire-error.ts'
@@ -124,7 +125,7 @@ export class MulticastSender {
   constructor(options: SenderOptions, now: number) {
     this.#options = options
     this.#createdAt = now
-    this.#limits = { ...DEFAULT_SENDER_LIMITS, ...options.limits }
+    this.#limits = { ...DEFAULT_SENDER_LIMITS, ...defined(options.limits) }
     const limits = this.#limits
     this.#sessionId = sessionIdBytes(options.parameters.sessionId)
     this.#members = new MemberTable(limits.maxReceivers)

@@ -7,6 +7,7 @@
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
+import { defined } from '../../lib/optional-fields.ts'
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import { GroupPlan } from './group-plan.ts'
 import { SitePlans } from './site-plans.ts'
@@ -33,7 +34,7 @@ export class SwarmTracker {
 
   constructor(options: TrackerOptions) {
     this.#options = options
-    this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...options.limits }
+    this.#limits = { ...DEFAULT_TRACKER_LIMITS, ...defined(options.limits) }
     const host = {
       ...{ options, limits: this.#limits },
       isDistrusted: (id: string) => this.isDistrusted(id),

@@ -124,8 +124,8 @@ export async function bringUpMember(own: string, login: Login, { isUpgrading, ..
     agent?.isService === true && !isToEnable && !service.isEnabled && 'the service is disabled, and --service enables it',
   ]
   return {
-    ...(agent && { agent }),
-    ...(problem && { problem }),
+    agent,
+    problem,
     changes,
     version: after?.version,
     isOutdated: owner === undefined && (isStale || isOutdated(program, own)),

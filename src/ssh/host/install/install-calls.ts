@@ -30,7 +30,7 @@ let login: Login
  */
 export async function inspectHost(
   _host: HostContext,
-  { service, ...given }: Partial<Login> & { readonly listedAs: string; readonly service?: boolean | undefined },
+  { service, ...given }: Partial<Login> & { readonly listedAs: string; readonly service?: boolean },
 ): Promise<HostFacts & { readonly rootFor?: Login }> {
   login = { groups: process.getgroups?.() ?? [], path: process.env['PATH'] ?? '', ...given }
   const refuse = (reason: string): Error => fail('service-impossible', { reason })

@@ -31,9 +31,9 @@ export interface InstalledProgram {
   /** Undefined if the program is missing or does not run. */
   readonly version: string | undefined
   /** The name of its folder, if this command has installed it. */
-  readonly build?: string | undefined
+  readonly build?: string
   /** The other installer, such as dpkg, that owns the program. A program with an owner is never changed. */
-  readonly owner?: string | undefined
+  readonly owner?: string
 }
 
 /** The `polycast` that this user's commands run, or the place for one. `groups` are those of the login. Errors: host-not-set-up. */

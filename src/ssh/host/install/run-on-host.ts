@@ -11,7 +11,7 @@ export function runOnHost([program = '', ...args]: readonly string[], input = ''
   return new Promise((resolve) => {
     const child = execFile(program, args, { cwd: '/', timeout: MAX_RUN_MS, killSignal: 'SIGKILL' }, (error, output, errors) => {
       const reason = error?.killed === true ? 'it has not ended in time' : lastWords(errors) || String(error?.signal ?? error?.code)
-      resolve({ output: output.trim(), ...(error && { complaint: `${program} has failed: ${reason}` }) })
+      resolve({ output: output.trim(), complaint: error ? `${program} has failed: ${reason}` : undefined })
     })
     child.stdin?.on('error', () => undefined).end(input) // A program need not read its input.
   })

@@ -31,5 +31,5 @@ export function withEarlierSteps(order: SendOrder, place: { dest: string; name: 
   const agreed = [...(order.shared ?? []), ...shared.filter((path) => 2 * votesFor(path) >= Math.max(1, last.length))]
   const hooked = logs.flatMap((log) => log.findLast(tellsHooks) ?? []).map(hookedOf)
   for (const { id, hook } of unlisted) if (hook !== undefined) hooked.push({ id, steps: { hook } })
-  return withHooksOf({ ...completed, ...(agreed.length > 0 && { shared: [...new Set(agreed)] }) }, hooked, false)
+  return withHooksOf({ ...completed, shared: agreed.length > 0 ? [...new Set(agreed)] : undefined }, hooked, false)
 }

@@ -4,6 +4,7 @@
  *
  * Other programs than Polycast heed no lock. If one has replaced an entry meanwhile, the last look shows that, and the caller plans again.
  */
+import { defined } from '../../../core/lib/optional-fields.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
 import { isReliable, isSame, type Look } from '../../../system/files/look.ts'
@@ -223,7 +224,7 @@ export class DirectCommit {
       const { rights, entry } = step
       const now = looks.get(this.#wordOf(step))!
       const mode = rights.isModeOrdered && entry.kind !== 'symlink' ? rights.mode : now.mode
-      if (!isGiven({ ...rights, ...terms.rights, mode }, now)) throw notWritable(files.shown(entry.path), NOT_TO_THEM)
+      if (!isGiven({ ...rights, ...defined(terms.rights), mode }, now)) throw notWritable(files.shown(entry.path), NOT_TO_THEM)
     }
     const gone = this.#removals.filter(({ found }) => found.kind !== 'directory')
     const stuck = gone.flatMap(({ path, isDisplaced }) => (!isDisplaced && looks.has(files.wordOf(path)) ? path : []))

@@ -42,12 +42,12 @@ export interface DirectOrder extends Omit<DestinationWish, 'placing' | 'director
   readonly isDryRun: boolean
   readonly hook: DirectHook | undefined
   /** Tests a single file before it is put into place. */
-  readonly check?: DirectHook | undefined
+  readonly check?: DirectHook
   readonly isCleaning: boolean
   /** The record is read again after the delivery (sending/overlap.ts). With `isCleaning` it then goes only when the login ends. */
   readonly needsRecord?: boolean
   /** `auto` by default. */
-  readonly differences?: DifferenceMode | undefined
+  readonly differences?: DifferenceMode
   /** A time limit may be too short for even a small delivery, so its bytes stay on the host after a break. */
   readonly hasTimeLimit: boolean
   readonly writer: LockOwner
@@ -90,7 +90,7 @@ export interface DirectWatch {
   /** The files are in place, and only the hook is left. */
   onPlaced(): void
   /** Gets the lines of the hooks while they run. */
-  readonly onOutput?: ((lines: string[]) => void) | undefined
+  readonly onOutput?: (lines: string[]) => void
 }
 
 /** The fields of a receipt that only the delivery can tell. */
@@ -191,7 +191,7 @@ export class DirectDelivery {
       if (closed !== undefined) throw denied(stage.shownIn(closed))
       await stage.checkRoom(false)
       const rescued = await new DirectRescue(this.#shell, plan).foresee()
-      return { ...outcome, preview: { ...preview, ...(rescued && { rescued }) }, status: 'done' }
+      return { ...outcome, preview: { ...preview, rescued }, status: 'done' }
     } catch (error) {
       if (this.#shell.remote.ended.aborted || error instanceof NeedsAgent) throw error
       return { ...outcome, status: 'failed', error: serialiseError(wordedFailure(error, this.#path, true)) }
@@ -375,10 +375,10 @@ export class DirectDelivery {
     const receivedBytes = Math.min(source.totalBytes, bytes + listBytes)
     const { rebuiltBytes, reusedBytes } = this.#blocks
     const outcome = {
-      ...(reusedBytes > 0 && { difference: { from: terms.before?.content ?? '', bytes: rebuiltBytes - reusedBytes, rebuiltBytes } }),
-      ...(this.#noDifference && { noDifference: this.#noDifference }),
+      difference: reusedBytes > 0 ? { from: terms.before?.content ?? '', bytes: rebuiltBytes - reusedBytes, rebuiltBytes } : undefined,
+      noDifference: this.#noDifference,
       ...{ contentId, path, receivedBytes, reusedBytes: source.totalBytes - receivedBytes },
-      ...(isCompressed && wireBytes < bytes && { wireBytes: wireBytes + listBytes }),
+      wireBytes: isCompressed && wireBytes < bytes ? wireBytes + listBytes : undefined,
       files: {
         ...files,
         ...(this.#rescued && { rescued: this.#rescued }),

@@ -87,7 +87,7 @@ export class DirectSource {
     const choice = await choiceOf(order, { kind: 'path', path }, isTree, undefined)
     const options = { hasTimes: placing.times === true, choice, allow: order.allow, maxFiles: MAX_DIRECT_FILES, signal }
     const listed = await UploadSource.open(path, options).catch(orNeedsAgent)
-    return new DirectSource(listed, order, sparing({ placing, ...(choice && { choice }) }).placing ?? placing)
+    return new DirectSource(listed, order, sparing({ placing, choice }).placing ?? placing)
   }
 
   get isTree(): boolean {

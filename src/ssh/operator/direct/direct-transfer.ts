@@ -27,7 +27,7 @@ export interface SentBatch {
   /** Set for a batch of changed blocks: those of its `bytes` that came from the host's older version. */
   readonly reusedBytes?: number
   /** Set if the next file is compared with an older version: the rate, in bytes per millisecond, for which that was decided. */
-  readonly comparedAtRate?: number | undefined
+  readonly comparedAtRate?: number
   /** See `comparableBytesOf`. Unchanged if it is absent. */
   readonly comparableBytes?: number
   /** The bytes of the files that have proved unrelated to their older versions since the last batch. */

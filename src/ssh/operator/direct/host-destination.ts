@@ -24,7 +24,7 @@ import { mountPointsIn } from '../../../outputs/mounts/absent-disks.ts'
 
 export interface DestinationWish extends WantedPlace {
   /** Set for several sources. */
-  readonly sourceNames?: readonly string[] | undefined
+  readonly sourceNames?: readonly string[]
   /** The directories among several sources. Empty for a file, and undefined for a single directory. */
   readonly directories: readonly string[] | undefined
   readonly placing: Placing

@@ -23,7 +23,7 @@ export interface LockSettings {
   readonly writer: LockOwner
   /** Called at each look while another writer has the lock, and with undefined when the wait is over. */
   readonly onWait: (holder: string | undefined) => void
-  readonly times?: LockTimes | undefined
+  readonly times?: LockTimes
 }
 
 /** A lock's name, and the directory that it lies in. */

@@ -35,7 +35,7 @@ export interface FleetHost extends Pick<HostSession, 'call'> {
   readonly listedAs: string
   readonly facts: HostFacts
   state?: MemberState
-  error?: ErrorBody | undefined
+  error?: ErrorBody
 }
 
 export class FleetSetup {
@@ -120,7 +120,7 @@ export class FleetSetup {
     if (token !== undefined) return this.#up(host, { name, token, join })
     if (admitter === undefined)
       throw notSetUp('no listed host is a running seed of the cluster', 'List a seed, restore a lost one, or give --join and --token')
-    const made = await admitter.token({ role: 'node', uses: 1, lifetimeMs: TOKEN_LIFETIME_MS, ...(isReturning && { name }) })
+    const made = await admitter.token({ role: 'node', uses: 1, lifetimeMs: TOKEN_LIFETIME_MS, name: isReturning ? name : undefined })
     await this.#up(host, { name, token: made.token, join: join ?? seedsIn(made.command ?? '') })
   }
 

@@ -18,7 +18,7 @@ const MAX_CALL_MS = { up: 600_000, other: 120_000 }
 /** An entry of the document of `--json`. A host without `error` is a member that can get deliveries. */
 export interface HostReport extends Partial<Omit<MemberState, 'problem'>> {
   readonly host: string
-  readonly error?: ErrorBody | undefined
+  readonly error?: ErrorBody
 }
 
 interface InspectedHost extends FleetHost {

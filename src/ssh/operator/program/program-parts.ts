@@ -139,7 +139,7 @@ export class ProgramParts {
     async function* compressed(): AsyncIterable<Buffer> {
       for (const member of await members()) yield await member
     }
-    return { kind, name: `${kind}-${sha256.slice(0, 16)}`, sha256, content, ...(kind !== 'app' && { compressed }) }
+    return { kind, name: `${kind}-${sha256.slice(0, 16)}`, sha256, content, compressed: kind !== 'app' ? compressed : undefined }
   }
 
   /** A gzip stream may consist of many members (RFC 1952 §2.2), and so several threads can make it. */

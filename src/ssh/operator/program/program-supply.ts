@@ -192,5 +192,5 @@ export class ProgramSupply {
 
 function startFailure({ name }: HostFacts, result: ScriptResult): PolycastError {
   const [variant] = CAUSES.find(([, pattern]) => pattern.test(result.output)) ?? []
-  return fail('host-unfit', { host: name, reason: `the program ${endText(result)}`, ...(variant && { variant }) })
+  return fail('host-unfit', { host: name, reason: `the program ${endText(result)}`, variant })
 }

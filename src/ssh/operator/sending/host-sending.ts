@@ -32,7 +32,7 @@ import { WayChoice } from './ssh-way-choice.ts'
 export interface SendingSettings extends HostSettings, Pick<DirectOrder, 'hook' | 'check'> {
   readonly way: 'direct' | 'auto'
   /** If set, each host that can run the program takes the relayed way for this reason. */
-  readonly prefersAgent?: string | undefined
+  readonly prefersAgent?: string
   readonly isTree: boolean
   readonly isVerbose?: boolean
   /** The time that is left of `--timeout`; 0 for no limit. */

@@ -48,10 +48,10 @@ export class SendReport {
     this.#order = {
       ...{ id, source: { kind: 'path', path }, name, selector, dest, timeoutMs, createdAt: Date.now(), createDirectories: false },
       ...{ requiresAll: true, members: Object.fromEntries(hosts.map((host) => [host, null])) },
-      ...(dryRun === true && { placing: { dryRun } }),
-      ...(hook !== undefined && { steps: { hook } }),
-      ...(rateBytesPerSec > 0 && { rateBytesPerSec }),
-      ...(priority && { priority }),
+      placing: dryRun === true ? { dryRun } : undefined,
+      steps: hook === undefined ? undefined : { hook },
+      rateBytesPerSec: rateBytesPerSec > 0 ? rateBytesPerSec : undefined,
+      priority,
     }
     this.#command = { origin, timeoutMs, wayOf: (host) => this.#ways.get(host) }
     this.#path = path
@@ -108,7 +108,7 @@ export class SendReport {
   /** The error of a host that has not got all bytes in time. */
   timeoutOf(name: string, hint?: string): PolycastError {
     const { timeoutMs, totalBytes: total = 'unknown' } = this.#order
-    return fail('delivery-timeout', { timeoutMs, have: this.#live.get(name)?.haveBytes ?? 0, total, ...(hint !== undefined && { hint }) })
+    return fail('delivery-timeout', { timeoutMs, have: this.#live.get(name)?.haveBytes ?? 0, total, hint })
   }
 
   /** The source has failed, which fails the whole delivery. */
@@ -155,7 +155,7 @@ export class SendReport {
       at: Date.now(),
       isCancelled: error !== undefined && error === cancel,
       sentBytes: this.#sentBytes,
-      ...(error && { error }),
+      error,
     }
     const event = overSsh(lastEventOf(infoOf(order, (name) => this.#live.get(name))) as LastEvent, this.#command)
     this.#show(event)
@@ -175,7 +175,7 @@ export class SendReport {
   #progress(members: readonly MemberProgress[], { notice, yielding, output }: News = {}): void {
     for (const member of members) this.#live.set(member.name, member)
     const { id, totalBytes } = this.#order
-    const news = { ...(totalBytes !== undefined && { totalBytes }), ...(notice !== undefined && { notice }), ...(yielding && { yielding }) }
+    const news = { totalBytes, notice, yielding }
     this.#tell({ ...progressOf({ id, sentBytes: this.#sentBytes, ...news }, members), ...(output && { output }) })
   }
 

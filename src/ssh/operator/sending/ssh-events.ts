@@ -16,7 +16,7 @@ export interface SshCommand {
   /** The name of this machine. */
   readonly origin: string
   /** As it was given. A temporary cluster knows only the time that was left when it began. */
-  readonly timeoutMs?: number | undefined
+  readonly timeoutMs?: number
   /** Undefined for a host that has not taken a way. */
   readonly wayOf: (host: string) => SshWay | undefined
 }
@@ -41,20 +41,20 @@ export function overSsh<Event extends DeliveryEvent>(event: Event, command: SshC
   const [way, otherWay] = new Set(members.flatMap(({ name }) => wayOf(name) ?? []))
   const delivery: SshDelivery = {
     ...{ id, state, origin, ...rest, createdAt: STARTED_AT, timeoutMs: timeoutMs ?? rest.timeoutMs, members },
-    ...(way !== undefined && { sshWay: otherWay === undefined ? way : 'both' }),
+    sshWay: way && (otherWay === undefined ? way : 'both'),
   }
   return { ...event, delivery }
 }
 
-function shownReceipt(receipt: Receipt, { timeoutMs, wayOf }: SshCommand): Receipt {
+function shownReceipt(receipt: Receipt, { timeoutMs, wayOf }: SshCommand): Receipt & { readonly sshWay?: SshWay } {
   const { member, error, files, preview } = receipt
   const sshWay = wayOf(member)
   const parts = {
-    ...(error?.code === 'delivery-timeout' && timeoutMs !== undefined && { error: timedOutAfter(timeoutMs, error) }),
-    ...(files && { files: inOrder(files, 'files') }),
-    ...(preview && { preview: inOrder(preview, 'preview') }),
+    error: error?.code === 'delivery-timeout' && timeoutMs !== undefined ? timedOutAfter(timeoutMs, error) : error,
+    files: files && inOrder(files, 'files'),
+    preview: preview && inOrder(preview, 'preview'),
   }
-  return { ...(sshWay && { sshWay }), ...inOrder({ multicastBytes: 0, ...receipt, ...parts }, 'receipt') }
+  return { sshWay, ...inOrder({ multicastBytes: 0, ...receipt, ...parts }, 'receipt') }
 }
 
 /** The message may go on after the sentence about the timeout. */

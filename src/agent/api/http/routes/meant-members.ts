@@ -15,7 +15,7 @@ import type { Selector } from '../../../cluster/membership/selector.ts'
 import type { ApiParts } from '../route.ts'
 
 interface Wishes extends Allowing {
-  readonly requireAll?: boolean | undefined
+  readonly requireAll?: boolean
 }
 
 /** The value of `requireAll`, for which `--allow absent-members` means false. */

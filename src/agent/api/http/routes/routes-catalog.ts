@@ -85,7 +85,7 @@ export const CATALOG_ROUTES = [
     operationId: 'removeName',
     role: 'admin',
     summary: 'Remove a name; its content stays',
-    query: z.strictObject({ if: z.exactOptional(nameCondition) }),
+    query: z.strictObject({ if: z.optional(nameCondition) }),
     responses: { 200: json('It is removed.', nameChange) },
     errors: ['name-invalid', 'name-not-found', 'name-moved', 'usage', 'seed-needed', ...UNREACHABLE],
     handle: async ({ parts, path, query }) => ok(await new Names(parts.catalog).remove(path.name, query.if)),

@@ -11,8 +11,8 @@ const boardUpdate = answer(
   'The board, or its changes. The shape of the board belongs to the dashboard and may change with each version.',
   {
     cursor: z.string().describe('for the next request; it counts once'),
-    board: z.exactOptional(anyObject.describe('the whole board, if the request had no cursor that is still known')),
-    changes: z.exactOptional(anyObject.describe('a JSON Merge Patch (RFC 7396) for the board of the cursor')),
+    board: z.optional(anyObject.describe('the whole board, if the request had no cursor that is still known')),
+    changes: z.optional(anyObject.describe('a JSON Merge Patch (RFC 7396) for the board of the cursor')),
   },
 )
 

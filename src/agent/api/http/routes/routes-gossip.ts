@@ -79,9 +79,9 @@ export const GOSSIP_ROUTES = [
         name,
         status,
         isSuspect,
-        ...(isStopped && { isStopped }),
+        isStopped,
         changedAt,
-        ...(verdict && { verdict }),
+        verdict,
       } satisfies MemberVerdict)
     },
   }),
@@ -251,9 +251,9 @@ function listMembers(gossip: Gossip): ListedMember[] {
     if (known === undefined) return member
     const { isSuspect, isPolycast, changedAt, lastRttMs } = known
     const version = gossip.agentVersion(member.name)
-    const told = { ...(lastRttMs === undefined ? {} : { lastRttMs }), ...(version === undefined ? {} : { version }) }
+    const told = { lastRttMs, version }
     const certificateExpiresAt = gossip.certificateExpiresAt?.(member.name)
-    return { ...member, isSuspect, isPolycast, changedAt, ...told, ...(certificateExpiresAt === undefined ? {} : { certificateExpiresAt }) }
+    return { ...member, isSuspect, isPolycast, changedAt, ...told, certificateExpiresAt }
   })
 }
 

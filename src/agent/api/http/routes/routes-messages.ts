@@ -187,15 +187,15 @@ async function sendEvent(parts: ApiParts, body: z.output<typeof eventOrder>, sig
   const report = await parts.gossip.event(body.name, bytesOf(body), {
     canCoalesce: body.coalesce === true,
     wantsReport: body.report === true,
-    ...(signer && { signer }),
-    ...(isAimed && { to: selector }),
-    ...(requiresAll !== undefined && { requiresAll }),
-    ...(body.timeoutMs === undefined ? {} : { reportMs: body.timeoutMs }),
+    signer,
+    to: isAimed ? selector : undefined,
+    requiresAll,
+    reportMs: body.timeoutMs,
   })
   const sent = (stopped: readonly string[], failed: string[]): EventSent => ({
     isSent: true,
-    ...(stopped.length > 0 && { stopped }),
-    ...(failed.length > 0 && { failed }),
+    stopped: stopped.length > 0 ? stopped : undefined,
+    failed: failed.length > 0 ? failed : undefined,
   })
   if (report === undefined) {
     // Nobody confirms the event, but the members that are down are known to miss it.
@@ -225,7 +225,7 @@ async function followEvents(request: RouteRequest<z.output<typeof eventsQuery>>,
     gossip.onMemberEvent(({ change, member, verdict }) => {
       const kind = MEMBER_KINDS[change]
       if (!matchesEvent(filter, { type: 'member', kind })) return
-      follow.write({ event: 'member', at: Date.now(), kind, member, ...(verdict === undefined ? {} : { verdict }) })
+      follow.write({ event: 'member', at: Date.now(), kind, member, verdict })
     }),
     gossip.onEvent(({ name, payload, time, canCoalesce }) => {
       if (matchesEvent(filter, { type: 'user', name }))
@@ -292,15 +292,15 @@ async function ask(request: RouteRequest<z.output<typeof queryQuery>, QueryOrder
   const called = (): Pick<QueryResult, 'members' | 'stopped' | 'failed'> => {
     const outcomes = wantsAck ? withForgotten(roll.members, forgotten) : []
     const failed = failedOf(outcomes, true)
-    return { ...(wantsAck && { members: outcomes }), ...roll.stopped, ...(failed.length > 0 && { failed }) }
+    return { members: wantsAck ? outcomes : undefined, ...roll.stopped, failed: failed.length > 0 ? failed : undefined }
   }
   const options: QueryOptions = {
     filters: queryFilters(selector),
     wantsAck,
     wantsOutcome: wantsAck,
-    ...(caller.signer && { signer: caller.signer }),
-    ...(body.relayFactor === undefined ? {} : { relayFactor: body.relayFactor }),
-    ...(body.timeoutMs === undefined ? {} : { timeoutMs: body.timeoutMs }),
+    signer: caller.signer,
+    relayFactor: body.relayFactor,
+    timeoutMs: body.timeoutMs,
   }
   const question = { name: body.name, payload: bytesOf(body), options }
   const run = (onReply: (reply: QueryReply) => void): Promise<{ acks: number; responses: number }> =>

@@ -174,9 +174,10 @@ function ratesNow(parts: ApiParts): Rates {
   return {
     upload,
     download,
-    ...(settings.offsiteRateBytesPerSec !== 0 && { offsite }),
-    ...(settings.siteRateBytesPerSec !== 0 && { site: { ...ratesAt(settings.siteRateBytesPerSec, new Date()), share: parts.siteShare() } }),
-    ...(paused && { paused }),
-    ...(timetables.length > 0 && { timetables: Object.fromEntries(timetables) }),
+    offsite: settings.offsiteRateBytesPerSec !== 0 ? offsite : undefined,
+    site:
+      settings.siteRateBytesPerSec !== 0 ? { ...ratesAt(settings.siteRateBytesPerSec, new Date()), share: parts.siteShare() } : undefined,
+    paused,
+    timetables: timetables.length > 0 ? Object.fromEntries(timetables) : undefined,
   }
 }

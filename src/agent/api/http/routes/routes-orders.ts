@@ -263,8 +263,8 @@ export const ORDER_ROUTES = [
     needsMembers: true,
     summary: 'The history of releases at each destination, and the release that each member runs',
     query: z.strictObject({
-      dest: z.exactOptional(z.string().min(1).max(4096).describe('a destination or the name of a content; its members are then asked')),
-      all: z.exactOptional(z.enum(['true', 'false']).describe('list the members, and among them all machines of the inventory')),
+      dest: z.optional(z.string().min(1).max(4096).describe('a destination or the name of a content; its members are then asked')),
+      all: z.optional(z.enum(['true', 'false']).describe('list the members, and among them all machines of the inventory')),
     }),
     responses: { 200: json('The destinations, as far as the caller may see them.', destinationList) },
     errors: ['release-not-found', 'member-unreachable'],

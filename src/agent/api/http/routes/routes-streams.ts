@@ -23,7 +23,7 @@ const MIN_KEEP_MS = 30_000
 /** TCP keep-alive notices after about this time that a source's machine has lost power. */
 const KEEP_ALIVE_MS = 5000
 const PROBE_MS = 500
-const optional = z.exactOptional
+const optional = z.optional
 const yes = z.enum(['true', 'false'])
 
 const route = routesOf('streams')

@@ -16,7 +16,7 @@ import { agoOf, durationOf } from '../query-times.ts'
 import type { TopicList } from '../../../live/topics/topic-schemas.ts'
 import { acknowledgement, cleared, published, topicLine, topicList } from '../../../live/topics/topic-schemas.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const digits = z.string().regex(/^\d{1,15}$/, 'it takes a whole number')
 const yes = z.enum(['true', 'false'])
 const TOPIC = { topic: 'levels with / between them' }

@@ -128,7 +128,7 @@ export const UPLOAD_ROUTES = [
     async handle({ parts, body, caller }) {
       const mayRead = mayReadPaths(caller)
       const found = mayRead ? await findPath(body.path) : undefined
-      const facts: PathFacts = { node: parts.agent().name, mayRead, ...(found === undefined ? {} : { found }) }
+      const facts: PathFacts = { node: parts.agent().name, mayRead, found }
       if (found === undefined || body.read !== true) return ok(facts)
       return ok({ ...facts, contentId: await (await parts.uploads()).contentOfPath(body, found.isTree) })
     },

@@ -107,7 +107,7 @@ export type DeliveryList = Inferred<typeof deliveryList>
 export const deliveryList = answer('DeliveryList', 'Deliveries, oldest first, and the current transfers on this node.', {
   deliveries: z.array(deliveryInfo),
   transfers: z.array(info.transferInfo),
-  notice: z.exactOptional(text.describe('a sentence for a person, if the caller does not see all deliveries')),
+  notice: z.optional(text.describe('a sentence for a person, if the caller does not see all deliveries')),
 })
 
 export const deliveryApis = answer('DeliveryApis', 'Other agents that know a delivery.', {

@@ -16,7 +16,7 @@ export interface Question {
   readonly payload: Uint8Array
   readonly options: QueryOptions
   /** Members that have acknowledged within the timeout of the options get this much more time to report. */
-  readonly handlersMs?: number | undefined
+  readonly handlersMs?: number
 }
 
 /** The default timeout if all members are required. A delivery waits as long for a member that is away. */

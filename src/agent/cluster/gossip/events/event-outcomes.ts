@@ -18,7 +18,7 @@ interface Entry {
   readonly settle: (outcome: Promise<HandlerOutcome>) => void
   isSettled: boolean
   /** The sender of the event whose handlers gave the outcome, if it is known. */
-  sender?: string | undefined
+  sender?: string
 }
 
 export class EventOutcomes {

@@ -30,11 +30,11 @@ const outcome = lazySchema((z) => {
      */
     result: z.enum(['answered', 'done', 'received', 'no-handler', 'running', 'lost', 'failed', 'stopped']),
     /** The reason for a failure, in words. */
-    reason: z.exactOptional(text),
+    reason: z.optional(text),
     /** Set if the command ended by itself. */
-    exitCode: z.exactOptional(z.int().min(0).max(255)),
+    exitCode: z.optional(z.int().min(0).max(255)),
     /** The first line that the command wrote to its standard error. */
-    complaint: z.exactOptional(text),
+    complaint: z.optional(text),
   })
 })
 

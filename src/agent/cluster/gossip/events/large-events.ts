@@ -66,7 +66,7 @@ export interface LargeEventsOptions {
 /** The content of a payload event, as JSON; unknown keys are dropped, so that a later version may add some. */
 type Announced = Accepted<typeof announced>
 const announced = lazySchema((z) =>
-  z.intersection(payloadReference(z), z.object({ name: z.string().max(4096), report: z.exactOptional(z.string().max(64)) })),
+  z.intersection(payloadReference(z), z.object({ name: z.string().max(4096), report: z.optional(z.string().max(64)) })),
 )
 
 /** All that a node needs in order to fetch a payload. */
@@ -79,7 +79,7 @@ export function payloadReference(z: SchemaParts) {
     node: z.string().min(1).max(255),
     trackers: z.array(z.string().min(1).max(300)).min(1).max(16),
     /** The pass for its swarm, in a secured cluster. */
-    pass: z.exactOptional(z.string().max(64)),
+    pass: z.optional(z.string().max(64)),
   })
 }
 
@@ -183,7 +183,7 @@ export class LargeEvents {
       payload,
       time: event.time,
       canCoalesce: event.canCoalesce,
-      ...(event.sender !== undefined && { sender: event.sender }),
+      sender: event.sender,
     })
     this.#acknowledge(content, true)
   }

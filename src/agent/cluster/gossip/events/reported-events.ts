@@ -54,8 +54,8 @@ type AimedEvent = Accepted<typeof aimedEvent>
 const aimedEvent = lazySchema((z) =>
   z.object({
     name: z.string().max(4096),
-    payload: z.exactOptional(z.string()).describe('in base64'),
-    content: z.exactOptional(payloadReference(z)),
+    payload: z.optional(z.string()).describe('in base64'),
+    content: z.optional(payloadReference(z)),
     canCoalesce: z.boolean().optional(),
     wantsReport: z.boolean().optional(),
   }),

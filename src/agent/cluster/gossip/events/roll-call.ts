@@ -25,7 +25,7 @@ export interface RollOptions {
   /** No reply is expected from a member for which this function returns false. */
   readonly canTake?: (member: Member) => boolean
   /** With true, members that are dead, stopped or unknown are awaited too. With false, stopped ones are left out. */
-  readonly requiresAll?: boolean | undefined
+  readonly requiresAll?: boolean
 }
 
 export class RollCall {

@@ -214,7 +214,7 @@ export class EventHandlers {
       input: handlerInput(event),
       timeoutMs: this.#timeoutMs,
       // Processes in the background may add to an answer. The answer must still leave before `#explain` calls the handler running.
-      ...(event.type === 'query' && { outputWaitMs: shortlyBefore(shortlyBefore(event.query.deadlineAt - clock.now())) }),
+      outputWaitMs: event.type === 'query' ? shortlyBefore(shortlyBefore(event.query.deadlineAt - clock.now())) : undefined,
       onShellEnd,
       signal: this.#stopping.signal,
     })
@@ -223,7 +223,7 @@ export class EventHandlers {
     if (end.result !== 'done') {
       log.warn({ logCode: 'handler-failed', ...fields, result: end.result, reason: end.reason, output }, 'an event handler failed')
       const { reason, exitCode, complaint } = end
-      return { result: 'failed', reason, ...(exitCode === undefined ? {} : { exitCode }), ...(complaint === '' ? {} : { complaint }) }
+      return { result: 'failed', reason, exitCode, complaint: complaint === '' ? undefined : complaint }
     }
     log.debug({ ...fields, output }, 'an event handler ran')
     if (event.type !== 'query' || end.output.length === 0) return { result: 'done' }

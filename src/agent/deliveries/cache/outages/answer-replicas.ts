@@ -28,9 +28,9 @@ import { standbysAmong } from './standbys.ts'
 
 export interface ReplicasParts extends AnswerStoreParts, Pick<Node, 'calls'> {
   /** Set in a secured cluster. */
-  readonly trust?: TrustParts | undefined
+  readonly trust?: TrustParts
   /** Replaces `MAX_TELLING_MEMBERS`, for tests. */
-  readonly maxTellingMembers?: number | undefined
+  readonly maxTellingMembers?: number
 }
 
 const REPLICAS = 2

@@ -136,7 +136,7 @@ export class SeedClient {
 }
 
 function nameOf({ digest, version, totalBytes }: NamedFile): NamedFile {
-  return { digest, totalBytes, ...(version !== undefined && { version }) }
+  return { digest, totalBytes, version }
 }
 
 function failure(url: URL, reason: string): Error {

@@ -29,7 +29,7 @@ export function relayed({ upstream, url, index, isProxied }: CacheTarget, header
 export function targetOf(request: RelayedRequest, upstream: Upstream, method: string): CacheTarget {
   const [url, index] = [new URL(request.url), request.index === undefined ? undefined : new URL(request.index)]
   // The links of an index are read at the seed, but go to no client.
-  const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, ...(index && { index }) })
+  const target = confined({ upstream, url, clientOrigin: upstream.url.origin, isProxied: request.isProxied, index })
   requireDownload(method, target)
   return target
 }

@@ -18,13 +18,13 @@ import type { BlobRegister } from './blob-register.ts'
 /** A blob that was asked for lately. */
 interface Asked {
   /** The last lease whose reader has not shown yet that it knows of it. */
-  unconfirmed?: Lease<BlobOffer> | undefined
+  unconfirmed?: Lease<BlobOffer>
   /** The check, after a restart of this node, whether the recorded reader is still reading. */
   resumed?: Promise<void>
   /** The number of waiting callers that could read the registry. */
   mayRead: number
   /** The members whose reads failed in a row, with the time and the error of the last failure. */
-  failures?: { readonly names: Set<string>; readonly at: number; readonly error: PolycastError } | undefined
+  failures?: { readonly names: Set<string>; readonly at: number; readonly error: PolycastError }
   /** A content that had the bytes, and that nobody has any more. */
   gone?: string
 }

@@ -24,7 +24,7 @@ export const UNTOLD_BYTES = 0
 
 /** The ticket of a blob. That of a private one has a `lock` in place of its pass and header (locked-ticket.ts). */
 export type BlobTicket = Inferred<typeof blobTicket>
-const blobTicket = z.intersection(ticket, z.object({ lock: z.exactOptional(z.base64().max(1024 * 1024)) }))
+const blobTicket = z.intersection(ticket, z.object({ lock: z.optional(z.base64().max(1024 * 1024)) }))
 
 /** The place of a blob: the node that has it whole, or the node that reads it from its registry. */
 export type BlobLocation = Inferred<typeof location>
@@ -40,11 +40,11 @@ export const askParams = z.object({
   /** The caller has a registry to read it from. */
   mayRead: z.boolean(),
   /** The swarm and provider of the last answer, from which the caller can no longer get the blob. */
-  lost: z.exactOptional(z.object({ swarmId: hex, giver: nodeName })),
+  lost: z.optional(z.object({ swarmId: hex, giver: nodeName })),
   /** The caller was the reader, and failed. */
-  failed: z.exactOptional(errorBody),
+  failed: z.optional(errorBody),
   /** The caller was chosen as the reader, but learned that the blob is at this place. */
-  instead: z.exactOptional(location),
+  instead: z.optional(location),
 })
 
 /** Sends a node to the provider of a blob, `giver` on the wire. It has the content id if that provider has the whole blob. */
@@ -53,7 +53,7 @@ export interface BlobOffer {
   readonly ticket: BlobTicket
   readonly giver: string
   readonly contentId?: string
-  readonly totalBytes?: number | undefined
+  readonly totalBytes?: number
 }
 
 /** `read`: the caller is the reader. `wait`: ask again. `none`: nobody has the blob. */
@@ -63,7 +63,7 @@ export const askResult = z.discriminatedUnion('state', [
     state: z.literal('come'),
     ticket: blobTicket,
     giver: nodeName,
-    contentId: z.exactOptional(hex),
+    contentId: z.optional(hex),
     totalBytes: bytes.optional(),
   }),
   z.object({ state: z.literal('read'), gone: hex.optional() }),
@@ -80,7 +80,7 @@ export const beginParams = z.object({
 })
 
 export type BeginResult = Inferred<typeof beginResult>
-export const beginResult = z.object({ instead: z.exactOptional(location) })
+export const beginResult = z.object({ instead: z.optional(location) })
 
 /**
  * `blob.standing`: asks a node for its state of a blob. It answers when the state differs from `known`, or after `waitMs`. Steps
@@ -117,11 +117,11 @@ export const differenceParams = z.object({
   /** Digests of older builds, the likeliest first. */
   older: z.array(digest).max(MAX_FIRST_OLDER),
   /** On the wire: the rest of `older`. */
-  more: z.exactOptional(z.array(digest).max(MAX_OLDER - MAX_FIRST_OLDER)),
+  more: z.optional(z.array(digest).max(MAX_OLDER - MAX_FIRST_OLDER)),
   /** Hold the answer until the difference has begun, or turns out to be impossible. */
-  mayWait: z.exactOptional(z.boolean()),
+  mayWait: z.optional(z.boolean()),
   /** In a secured cluster: proofs that the caller has the keys of these blobs, by digest. */
-  proofs: z.exactOptional(z.record(digest, z.string().max(64))),
+  proofs: z.optional(z.record(digest, z.string().max(64))),
 })
 
 /** A question as it is sent. */

@@ -30,11 +30,11 @@ export type SourcedOrder = BlobOrder & Required<Pick<BlobOrder, 'source'>>
 export interface ReadOrder {
   /** The order whose source and credential are used. */
   readonly by: SourcedOrder
-  readonly size?: number | undefined
+  readonly size?: number
   /** A content that had these bytes, and that nobody has any more. */
-  readonly gone?: string | undefined
+  readonly gone?: string
   /** See `BlobSource.locate`. */
-  readonly broken?: PolycastError | undefined
+  readonly broken?: PolycastError
   /** Do not tell the coordinators, because they cannot help this node. */
   readonly isAlone: boolean
 }
@@ -56,7 +56,7 @@ interface Progress {
   isStoring: boolean
   /** Set once the registry has answered. */
   ticket?: Ticket
-  totalBytes?: number | undefined
+  totalBytes?: number
 }
 
 interface Parts extends Pick<Node, 'dataPlane' | 'log' | 'closing' | 'defaultPriority'> {
@@ -170,12 +170,12 @@ export class BlobReadings {
     const input = {
       url,
       headers,
-      ...(tls && { tls }),
-      ...(memberSources !== undefined && { memberSources }),
+      tls,
+      memberSources,
       ...proof,
-      ...(size === undefined ? {} : { bytes: size }),
+      bytes: size,
       parts,
-      ...(isForCache && { isForCache }),
+      isForCache: isForCache || undefined,
     }
     const priority = priorityOf(by, this.#parts.defaultPriority())
     const publication = await publisher.blob({ ...input, onVerified }, priority).catch((error: unknown) => {

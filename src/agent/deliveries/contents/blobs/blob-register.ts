@@ -23,11 +23,11 @@ type BlobRecord =
   /** Nobody has it any more. */
   | { readonly t: 'gone'; readonly digest: string }
   /** The node that reads the blob. Without a name, no node does. */
-  | { readonly t: 'reader'; readonly digest: string; readonly reader?: string | undefined }
+  | { readonly t: 'reader'; readonly digest: string; readonly reader?: string }
   /** This node's partial contents of the blob; empty once it is whole. */
   | { readonly t: 'parts'; readonly digest: string; readonly parts: readonly string[] }
   /** The lock of a content of this node. Without `lock` it is unknown. */
-  | { readonly t: 'lock'; readonly contentId: string; readonly lock?: string | undefined }
+  | { readonly t: 'lock'; readonly contentId: string; readonly lock?: string }
 
 /** The newest blobs that are remembered: enough for some thousand images. */
 const MAX_WHOLE = 50_000

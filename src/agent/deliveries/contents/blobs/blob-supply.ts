@@ -14,9 +14,9 @@ export type RebuildOutcome = 'done' | 'slower' | 'no-difference' | 'overtaken' |
 export interface BlobPlace {
   readonly url: string
   readonly headers: Readonly<Record<string, string>>
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
   /** See `UrlSource`. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
 }
 
 export interface BlobSource extends BlobPlace {
@@ -30,9 +30,9 @@ export interface BlobSource extends BlobPlace {
 /** The terms of an order that brings a blob before any client needs it. */
 export interface Preload {
   /** Defaults to this node's option. */
-  readonly priority?: Priority | undefined
+  readonly priority?: Priority
   /** The holder of a limited token, who may learn nothing of other people's blobs. */
-  readonly owner?: string | undefined
+  readonly owner?: string
 }
 
 /** A request for a blob. */
@@ -40,13 +40,13 @@ export interface BlobOrder {
   /** `sha256:…`, or `sha512:…`. With `version` it is only a name, made by `versionName`. */
   readonly digest: string
   /** The blob is this version of its source, and has no known digest. Reading any other version fails with `source-changed`. */
-  readonly version?: Validator | undefined
+  readonly version?: Validator
   /** Whether the blob is a file of the cache for models and packages, rather than a blob of a registry. */
   readonly isForCache?: boolean
   /** Set for a preload. If it is not set, a client is waiting for the blob, which then takes priority over preloads. */
-  readonly preload?: Preload | undefined
+  readonly preload?: Preload
   /** The length in bytes, if a manifest gave it. */
-  readonly size?: number | undefined
+  readonly size?: number
   /** Blobs that may be older builds of it, the likeliest first. Parts that they share with it need not be transferred. */
   readonly older?: readonly string[]
   /** Called with the outcome of each rebuild. If several orders want the same blob, only one is called. */
@@ -70,9 +70,9 @@ export interface ArrivingBlob {
   /** The origin of its bytes. */
   readonly from: 'disk' | 'peers' | 'registry' | 'difference'
   /** Once it has come from other nodes: the bytes of the blob and of its difference that they have sent. */
-  readonly receivedBytes?: number | undefined
+  readonly receivedBytes?: number
   /** The bytes come from a copy that is whole, so its digest was verified before any of them is given. */
-  readonly isVerified?: boolean | undefined
+  readonly isVerified?: boolean
   /** Yields verified bytes in order, from one offset up to another. Waits for missing bytes, and tells the swarm which are wanted next. */
   read(from: number, to: number, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Resolves when the whole blob is here and its digest is verified. */

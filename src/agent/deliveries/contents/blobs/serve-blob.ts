@@ -11,7 +11,7 @@ export interface BlobAnswer extends ResumingOptions {
   /** The headers of the blob, without those of the plan. */
   readonly headers: OutgoingHttpHeaders
   /** For a client that checks no digest itself: a whole body ends only if it has this one. */
-  readonly digest?: string | undefined
+  readonly digest?: string
 }
 
 /** Undefined if the request's ranges lie outside the blob. A range that is meant for another version gives the whole blob. */

@@ -23,24 +23,24 @@ export interface PrefixUrl {
   /** The http(s) URL of the bucket. */
   readonly at: string
   readonly hasTimes: boolean
-  readonly choice?: SourceChoice | undefined
+  readonly choice?: SourceChoice
   /** In a secured cluster, `holderOf` the access key. Other keys may list the same objects without the right to read them. */
-  readonly holder?: string | undefined
+  readonly holder?: string
   /** The member that signs the requests, and its id for this order. Missing for an anonymous order. */
-  readonly grant?: { readonly signer: string; readonly id: string } | undefined
+  readonly grant?: { readonly signer: string; readonly id: string }
 }
 
 /** The most characters of a choice in a URL. The whole URL may have 8,192. */
 const MAX_CHOICE_CHARACTERS = 4096
 
-const choiceFields = z.object({ rules: z.exactOptional(z.array(z.string())), allowsEmpty: z.exactOptional(z.literal(true)) })
+const choiceFields = z.object({ rules: z.optional(z.array(z.string())), allowsEmpty: z.optional(z.literal(true)) })
 
 /** Errors: rules-unusable. */
 export function formatPrefixUrl({ bucket, prefix, at, hasTimes, choice, holder, grant }: PrefixUrl): string {
   const query = {
     ...(choice === undefined ? { at } : { from: at, choice: packed(choice) }),
-    ...(hasTimes ? { times: '1' } : {}),
-    ...(holder === undefined ? {} : { holder }),
+    ...(hasTimes && { times: '1' }),
+    ...(holder !== undefined && { holder }),
     ...(grant === undefined ? {} : { 'polycast-signer': grant.signer, 'polycast-grant': grant.id }),
   }
   return `s3://${bucket}/${encodePath(prefix)}?${queryText(query)}`

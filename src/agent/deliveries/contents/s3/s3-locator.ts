@@ -6,6 +6,7 @@
  * prefix or the order has ended.
  */
 import { randomBytes } from 'node:crypto'
+import { defined } from '../../../../core/lib/optional-fields.ts'
 import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { ListedOrder } from '../../../transfer/sources/kinds/listed-source.ts'
@@ -117,7 +118,11 @@ export class S3Locator {
     const own = isComplete ? {} : await findAccess({ ...settings.chosen, anonymous: true }, settings.environment)
     const isOwnStore = order.endpoint === undefined || (own.endpoint !== undefined && isSameEndpoint(order.endpoint, own.endpoint))
     const { region: _region, ...ownBesideRegion } = own
-    const { anonymous: _anonymous, credentials, ...place } = { ...(isOwnStore ? (hasRegion ? ownBesideRegion : own) : {}), ...order }
+    const {
+      anonymous: _anonymous,
+      credentials,
+      ...place
+    } = { ...(isOwnStore ? (hasRegion ? ownBesideRegion : own) : {}), ...defined(order) }
     const found = order.anonymous !== true && (isOwnStore || hasOwnKeys) ? await this.#newestKeys(credentials) : undefined
     if (found === undefined) return place
     return { ...place, credentials: found, ...(found.dayKey === undefined ? {} : { region: found.dayKey.region }) }

@@ -8,9 +8,9 @@ import { nodeCall } from '../../../cluster/calls/node-call.ts'
 const text = z.string().max(8192)
 const signParams: z.ZodType<SignParams> = z.object({
   grant: text,
-  keys: z.exactOptional(z.array(text).max(MAX_SIGNED_KEYS)),
-  token: z.exactOptional(text),
-  isRenewal: z.exactOptional(z.boolean()),
+  keys: z.optional(z.array(text).max(MAX_SIGNED_KEYS)),
+  token: z.optional(text),
+  isRenewal: z.optional(z.boolean()),
 })
 
 /** Any other parameter is dropped: it could choose other bytes. */
@@ -20,7 +20,7 @@ const signResult: z.ZodType<Signatures> = z.object({
     'X-Amz-Credential': text,
     'X-Amz-Date': text,
     'X-Amz-Expires': text,
-    'X-Amz-Security-Token': z.exactOptional(text),
+    'X-Amz-Security-Token': z.optional(text),
     'X-Amz-SignedHeaders': text,
   }),
   signatures: z.array(hex).max(MAX_SIGNED_KEYS),

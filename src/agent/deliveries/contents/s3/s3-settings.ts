@@ -17,7 +17,7 @@ export interface S3Settings {
 
 export interface S3Parts extends Pick<Node, 'calls' | 'isSecured' | 'closing'> {
   /** Without settings the node has no keys of its own. */
-  readonly settings?: S3Settings | undefined
+  readonly settings?: S3Settings
 }
 
 /** `s3.sign`: signatures for objects below the prefix of a grant or, without `keys`, for one page of its listing. */

@@ -64,7 +64,7 @@ export class FakeCluster {
   }
 
   source(url: string, bytes: Buffer, gate?: Promise<void>): FakeSource {
-    const source: FakeSource = { bytes, fetches: 0, unchanged: 0, headers: undefined, ...(gate === undefined ? {} : { gate }) }
+    const source: FakeSource = { bytes, fetches: 0, unchanged: 0, headers: undefined, gate }
     this.sources.set(url, source)
     return source
   }

@@ -387,7 +387,7 @@ export class FakeNode implements DataPlane {
     if (handler === undefined) throw fail('bad-request', { reason: `no method ${method}`, unknownCall: method })
     const role = this.cluster.seedRoles.has(this.name) ? { hasSeedRole: true } : {}
     const fixedTags = this.cluster.fixedTags.get(this.name)
-    const answered = handler(sentParams, { name: this.name, address: this.address, ...role, ...(fixedTags && { fixedTags }) }).then(
+    const answered = handler(sentParams, { name: this.name, address: this.address, ...role, fixedTags }).then(
       (result) => ({ result: JSON.parse(JSON.stringify(result ?? null)) as unknown }),
       (error: unknown) => ({ error: JSON.parse(JSON.stringify(serialiseError(error))) as unknown }),
     )
@@ -442,7 +442,7 @@ export class FakeNode implements DataPlane {
       createdAt: 1_700_000_000_000,
       usedAt: 1_700_000_000_000,
       path,
-      ...(content.isForImages === true ? { isForImages: true } : {}),
+      isForImages: content.isForImages || undefined,
     }
   }
 }

@@ -53,5 +53,5 @@ export function ratesOf(links: TransferFacts['links'], caller: string): RatesRes
   const rates = new Map<string, number>()
   for (const { peer, sentBytes, tcp } of links)
     if (tcp !== undefined && sentBytes >= MIN_BYTES) rates.set(peer, Math.ceil((1000 * sentBytes) / Math.max(1, tcp.busyMs)))
-  return { ...(rates.has(caller) && { toCaller: rates.get(caller)! }), ...(rates.size > 0 && { slowest: Math.min(...rates.values()) }) }
+  return { toCaller: rates.has(caller) ? rates.get(caller)! : undefined, slowest: rates.size > 0 ? Math.min(...rates.values()) : undefined }
 }

@@ -69,8 +69,8 @@ export class UpdateFetch {
   get outcome(): UpdateOutcome {
     const { rebuiltBytes = 0, receivedBytes: bytes = 0, problem = this.#reason } = this.#rebuilding ?? {}
     return {
-      ...(rebuiltBytes > 0 && { difference: { from: this.#older!.id, bytes, rebuiltBytes } }),
-      ...(problem && { noDifference: problem }),
+      difference: rebuiltBytes > 0 ? { from: this.#older!.id, bytes, rebuiltBytes } : undefined,
+      noDifference: problem || undefined,
     }
   }
 
@@ -159,7 +159,7 @@ export class UpdateFetch {
     const { ticket, rateBytesPerSec, priority } = this.#order
     const { swarmId, pass } = ticket
     const pace = this.#isSlow && this.#bytesPerSec !== undefined && { bytesPerSec: this.#bytesPerSec }
-    const params = { swarmId, ...(pass && { pass }), ...pace, rateBytesPerSec, priority, ...fields }
+    const params = { swarmId, pass: pass || undefined, ...pace, rateBytesPerSec, priority, ...fields }
     this.#hasAsked = true
     // A call that only asks to keep the version outlasts the order.
     const options = { timeoutMs: Math.ceil(timeoutMs), signal: fields.older === undefined ? closing : this.#signal }

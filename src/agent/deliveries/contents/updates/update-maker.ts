@@ -23,7 +23,7 @@ interface Update {
   readonly ids: Pair<string>
   readonly comparison: Promise<Comparison | undefined>
   sample?: Promise<Sample>
-  published?: Promise<PublishedContent> | undefined
+  published?: Promise<PublishedContent>
   /** By the rate and priority of an order that sends the difference now: when a receiver last asked for it. */
   readonly askedAt: Map<string, number>
 }

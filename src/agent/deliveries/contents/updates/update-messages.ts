@@ -4,7 +4,7 @@ import type { Inferred } from '../../../schemas/inferred.ts'
 import { bytes, hex, priority, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 
 /** `content.difference`. Without `older` it only asks the tracker to keep this version, because the caller will want the next one so. */
 export type UpdateParams = Inferred<typeof updateParams>

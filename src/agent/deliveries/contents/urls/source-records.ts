@@ -21,13 +21,13 @@ const sourceRecord = z.object({
   totalBytes: bytes,
   name: z.string().max(4096),
   /** The source's own version, if it names one. */
-  version: z.exactOptional(z.string().max(4096)),
+  version: z.optional(z.string().max(4096)),
   /** The source gave it without headers or a signature, and without rules. */
   isOpen: z.boolean(),
   /** The rules with which a prefix gave it without a signature. `isOpen` is false then. */
-  openWith: z.exactOptional(rules),
+  openWith: z.optional(rules),
   /** A seed has read the source for a member without a token, so its address is not one that only seeds may name. */
-  isForMembers: z.exactOptional(z.boolean()),
+  isForMembers: z.optional(z.boolean()),
 })
 
 /** The readings of a source that have not come to their end. */
@@ -41,8 +41,8 @@ const unfinishedRecord = z.object({
 
 /** The records of one source. */
 export interface RecordedSource {
-  readonly last?: SourceRecord | undefined
-  readonly unfinished?: Unfinished | undefined
+  readonly last?: SourceRecord
+  readonly unfinished?: Unfinished
 }
 
 /** One source as one asker sees it. A server may give other bytes for other headers. */

@@ -36,8 +36,8 @@ const LOOK_MS = 100
 const MAX_WRONG = 256
 
 /** `content.part`: which of these contents has the member most of? With `lend` it tracks that content, and gives a ticket for it. */
-const partParams = z.object({ ids: z.array(hex).max(MAX_PARTS).readonly(), lend: z.exactOptional(z.boolean()) })
-const partResult = z.object({ id: hex, haveBytes: bytes, ticket: z.exactOptional(ticket) })
+const partParams = z.object({ ids: z.array(hex).max(MAX_PARTS).readonly(), lend: z.optional(z.boolean()) })
+const partResult = z.object({ id: hex, haveBytes: bytes, ticket: z.optional(ticket) })
 const CONTENT_PART = nodeCall('content.part', partParams, partResult.nullable())
 type PartParams = z.infer<typeof partParams>
 type PartResult = z.infer<typeof partResult>

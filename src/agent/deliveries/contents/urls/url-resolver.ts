@@ -16,6 +16,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../../../core/lib/optional-fields.ts'
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { asPolycastError, fail, isPolycastError, withDamage } from '../../../../system/errors.ts'
@@ -252,7 +253,7 @@ export class UrlResolver {
       // A later reading has the newer result.
       if (lease.isOver) return
       this.#parts.clock.schedule(KEEP_MS, end)
-      const known = { contentId, ...(version === undefined ? {} : { version }) }
+      const known = { contentId, version }
       const shared = recorded.then(({ last }) => this.#share(source, { ...known, totalBytes, name }, rules, last))
       Promise.all([this.#remember(key, known, rules), shared]).catch((error: unknown) => {
         this.#parts.log.warn(
@@ -286,7 +287,7 @@ export class UrlResolver {
     const isForAll = isOpen(source) || (before?.contentId === gave.contentId && wasOpen(before))
     const openness = isForAll && rules.length > 0 ? { isOpen: false, openWith: rules } : { isOpen: isForAll }
     const record = { ...gave, ...openness, ...((isConfined(source) || before?.isForMembers === true) && { isForMembers: true }) }
-    if (!isDeepStrictEqual(record, before)) await this.#parts.records?.keep(this.#identity(source), record)
+    if (!isSameData(record, before)) await this.#parts.records?.keep(this.#identity(source), record)
   }
 
   /** Restricts the content, by its ids, to members that have proved their access at the source. */
@@ -377,7 +378,7 @@ export class UrlResolver {
 
   async #remember(key: string, content: KnownName, rules: readonly string[]): Promise<void> {
     const name = rules.length === 0 ? content : { ...content, rules }
-    if (isDeepStrictEqual(this.#nameOf(key), name)) return
+    if (isSameData(this.#nameOf(key), name)) return
     if (!key.startsWith(PRIVATE)) return this.#parts.known.record({ t: 'name', url: key, ...name })
     remember(this.#privateNames, key, name, MAX_PRIVATE_NAMES)
   }

@@ -1,29 +1,29 @@
 /** A release or an undo as the history of its destination keeps it: enough to judge it, to show it, and to deliver it again. */
 import { posix } from 'node:path'
 import { z } from 'zod'
+import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { entryOf } from '../../../../core/delivery/destination/release-entry.ts'
 import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.ts'
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { holderOf } from '../../../security/access/token-limits.ts'
-import { deliveryId, fileAttributes, placing } from '../delivery-messages.ts'
-import { steps } from '../rolling/steps.ts'
-import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
+import { deliveryId, orderTerms } from '../order-schema.ts'
+import type { ShownOrder } from '../ledger/ledger-records.ts'
 import { wantedPath } from '../receiving/wanted-path.ts'
 import type { Inferred } from '../../../schemas/inferred.ts'
-
-/** The fields of an order that an undo repeats. */
-type Settings = Pick<
-  OrderRecord,
-  'name' | 'createDirectories' | 'isTree' | 'attributes' | 'placing' | 'steps' | 'totalBytes' | 'leftOut' | 'isUncompressed'
->
 
 /** The entries of one destination, oldest first. */
 export type History = readonly ArchivedRelease[]
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string().max(64 * 1024)
 const selector = z.string().max(MAX_SELECTOR_CHARACTERS)
+
+/** The fields of an order that an undo repeats. */
+type Settings = z.output<typeof settings>
+const settings = orderTerms
+  .pick({ name: true, createDirectories: true, isTree: true, attributes: true, placing: true, steps: true, isUncompressed: true })
+  .extend({ totalBytes: optional(bytes), leftOut: optional(nodeName) })
 
 export type ArchivedRelease = Inferred<typeof archivedRelease>
 export const archivedRelease = z.object({
@@ -43,11 +43,7 @@ export const archivedRelease = z.object({
   /** See `copiedOrder`. */
   broughtBy: optional(nodeName),
   batches: z.object({ batch: text, maxFailed: text }).optional(),
-  settings: z.object({
-    ...{ name: text, createDirectories: z.boolean(), isTree: optional(z.boolean()), attributes: optional(fileAttributes) },
-    ...{ placing: optional(placing), steps: optional(steps), totalBytes: optional(bytes), leftOut: optional(nodeName) },
-    isUncompressed: optional(z.literal(true)),
-  }),
+  settings,
 })
 
 export function isRelease({ steps, placing }: Pick<OrderRecord, 'steps' | 'placing'>): boolean {
@@ -65,9 +61,9 @@ export function archivedOf(order: ShownOrder): ArchivedRelease {
   return {
     ...entryOf(order, selector),
     ...{ dest: destOf(order), createdAt, origin: lead?.origin, hasEnded: ended !== undefined },
-    ...(order.orderedBy !== undefined && { orderedBy: order.orderedBy }),
-    ...(token !== undefined && { holder: holderOf(token) }),
-    ...(order.broughtBy !== undefined && { broughtBy: order.broughtBy }),
+    orderedBy: order.orderedBy,
+    holder: token && holderOf(token),
+    broughtBy: order.broughtBy,
     doneCount: Object.values(members).filter((receipt) => receipt?.status === 'done').length,
     batches: rollout && { batch: rollout.batches.join(), maxFailed: rollout.maxFailed },
     settings: settingsOf(order),
@@ -85,11 +81,5 @@ function settingsOf(order: ShownOrder): Settings {
   const { name, createDirectories, isTree, attributes, placing, steps, totalBytes, leftOut, isUncompressed } = order
   // `spare` is dropped: the source's rules only protect existing files from removal, and a new release folder has no files yet.
   const { spare: _spare, sourceId: _sourceId, ...kept } = placing ?? {}
-  return {
-    ...{ name, createDirectories, ...(isTree !== undefined && { isTree }), ...(attributes && { attributes }), ...(steps && { steps }) },
-    ...(Object.keys(kept).length > 0 && { placing: kept }),
-    ...(totalBytes !== undefined && { totalBytes }),
-    ...(leftOut !== undefined && { leftOut }),
-    ...(isUncompressed && { isUncompressed }),
-  }
+  return { name, createDirectories, isTree, attributes, steps, placing: unlessEmpty(kept), totalBytes, leftOut, isUncompressed }
 }

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { answer } from '../../../schemas/named-objects.ts'
 import type { Inferred } from '../../../schemas/inferred.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string()
 
 /** One step of the history. Deliveries of the content that was already on top belong to the same step. */

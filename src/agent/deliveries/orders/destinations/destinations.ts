@@ -38,7 +38,7 @@ interface Parts {
   readonly inventory: Inventory
   readonly viewers: Viewers
   readonly isSecured: boolean
-  readonly isTemporary?: boolean | undefined
+  readonly isTemporary?: boolean
   /** This node's root for relative destinations. The other members are assumed to have the same one. */
   readonly destRoot: string
   /** The deliveries of the cluster that its replicas still have. Errors: member-unreachable. */
@@ -252,7 +252,7 @@ export class Destinations {
 
   async #ask(member: Member, question: { dest: string } & TokenShown, desiredContentId: string | undefined): Promise<MemberRelease> {
     const { calls, inUseHere, closing: signal } = this.#parts
-    const about = { name: member.name, ...(desiredContentId !== undefined && { desiredContentId }) }
+    const about = { name: member.name, desiredContentId }
     if (!isLive(member))
       return { ...about, state: 'unknown', reason: member.loss?.message ?? (member.isStopped === true ? 'it is stopped' : 'it is down') }
     try {
@@ -274,7 +274,7 @@ function withLastReport(
   { dest, contentId: desiredContentId, createdAt }: Pick<ArchivedRelease, 'dest'> & Partial<ArchivedRelease>,
   calls: Calls,
 ): MemberRelease {
-  const about = { name, ...(desiredContentId && { desiredContentId }), ...(status !== 'alive' && { isOff: true, lastHeardAt }) }
+  const about = { name, desiredContentId: desiredContentId || undefined, ...(status !== 'alive' && { isOff: true, lastHeardAt }) }
   const contentId = Object.hasOwn(releases, dest) ? releases[dest] : undefined
   const isSilent = contentId === undefined && (status !== 'alive' || !calls.isAgent(name))
   const reported: Omit<MemberRelease, 'name'> = contentId

@@ -20,7 +20,7 @@ const HOOKS = [
 /** An earlier order for the same place. */
 export interface Hooked {
   readonly id: string
-  readonly steps?: Steps | undefined
+  readonly steps?: Steps
 }
 
 /** Whether a machine may run an entry's content. A release that has failed everywhere passes nothing on. */
@@ -96,9 +96,9 @@ export function hookedOf({ id, settings }: ArchivedRelease): Hooked {
 }
 
 /** An order that is given again under its id, completed as it was the first time. */
-export function asRecorded(order: SendOrder, { steps = {}, isStanding }: { steps?: Steps | undefined; isStanding: boolean }): SendOrder {
+export function asRecorded(order: SendOrder, { steps = {}, isStanding }: { steps?: Steps; isStanding: boolean }): SendOrder {
   const standing = order.standing ?? isStanding
   if (order.release !== true) return { ...order, standing }
   const shared = withEarlier(sharedPaths(order.shared ?? []), steps.shared ?? [], order.noShared)
-  return withHooksOf({ ...(steps.keep !== undefined && { keep: steps.keep }), ...order, standing, shared }, [{ id: '', steps }], true)
+  return withHooksOf({ ...order, keep: order.keep ?? steps.keep, standing, shared }, [{ id: '', steps }], true)
 }

@@ -72,7 +72,7 @@ export async function inherit(parts: Parts, given: SendOrder, name: string): Pro
       placing: { spare: given.exclude ?? [] },
       steps: given.release === true ? { isRelease: true } : {},
     },
-    ...(given.sources && { attributes: { mode: 0, modifiedAtMs: 0, hasSeveralSources: true } }),
+    attributes: given.sources && { mode: 0, modifiedAtMs: 0, hasSeveralSources: true },
   }
   const { earlier } = meet(parts, given, placed, standing)
   const isStanding = given.standing ?? earlier.length > 0
@@ -83,7 +83,7 @@ export async function inherit(parts: Parts, given: SendOrder, name: string): Pro
   // Any member can write the record of a delivery, so its hooks are never run unasked.
   const hooked = given.release === true ? order : withHooksOf(order, earlier.filter((one) => !isRelease(one)).slice(-1), false)
   const inheritedFrom = earlier.map(({ selector }) => selector)
-  return { order: { ...hooked, standing: true }, ...(given.standing === undefined && { inheritedFrom }), standingOf }
+  return { order: { ...hooked, standing: true }, inheritedFrom: given.standing === undefined ? inheritedFrom : undefined, standingOf }
 }
 
 async function withStepsOfHistory(

@@ -37,9 +37,9 @@ interface Parts {
   readonly log: ServiceLog
   readonly closing: AbortSignal
   readonly destRoot: string
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   /** Further entries, which are kept outside the records. */
-  readonly earlier?: (() => readonly ArchivedRelease[]) | undefined
+  readonly earlier?: () => readonly ArchivedRelease[]
 }
 
 /** Running releases whose last archived stage is remembered. */

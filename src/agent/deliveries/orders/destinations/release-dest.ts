@@ -32,7 +32,7 @@ export function orderedDest(order: Placed): string {
 /** The fields of a release's placing that its receivers check. */
 export function releaseChecks(order: SendOrder): Pick<Placing, 'hasSlash' | 'unshared'> {
   const unshared = sharedPaths(order.noShared ?? [], '--no-shared')
-  return { ...(hasSlash(order) && { hasSlash: true }), ...(unshared.length > 0 && { unshared }) }
+  return { hasSlash: hasSlash(order) ? true : undefined, unshared: unshared.length > 0 ? unshared : undefined }
 }
 
 /**

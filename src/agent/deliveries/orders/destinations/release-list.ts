@@ -49,11 +49,11 @@ function infoOf(line: History, group: History, lapses: Lapses): { -readonly [Key
       selector: (standing[0] ?? last).selector,
       createdAt,
     },
-    ...(contentId && { contentId }),
-    ...(origin && { origin }),
+    contentId: contentId || undefined,
+    origin: origin || undefined,
     state: named.verdict !== 'good' ? last.verdict : step === undefined ? 'undone' : 'good',
     isDesired: false,
     isStanding: standing.length > 0,
-    ...(lapse !== undefined && { lapse }),
+    lapse,
   }
 }

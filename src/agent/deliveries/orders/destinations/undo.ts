@@ -71,11 +71,11 @@ export async function prepareUndo(
     ...{ ...settings, ...course, selector, dest: undone.dest, attempt: 0, ticket: supply.ticket, isTracker: supply.isTracker },
     source: { kind: 'id', id: contentId ?? undone.contentId ?? supply.ticket.swarmId } as const,
     ...(target !== undefined && contentId !== undefined && { returnsTo: target.id, contentId, namedContent: contentId }),
-    ...(leftOut !== undefined && { leftOut }),
-    ...(broughtBy !== undefined && { broughtBy }),
-    ...(isStanding && { standing: 'beginning' as const }),
+    broughtBy,
+    standing: isStanding ? ('beginning' as const) : undefined,
     warnings: warningsOf(plan),
     ...fields,
+    leftOut: fields.leftOut ?? leftOut,
   }
   return { record, supply }
 }
@@ -161,8 +161,8 @@ function courseOf({ undone, target }: Planned, order: UndoOrder): ReturnType<typ
   // applies only if the undone release was good, since a failed one may have failed because of that path.
   const since = undone.verdict === 'good' ? later.shared : undefined
   const shared = target === undefined ? [] : [...(earlier.shared ?? []), ...(since ?? [])]
-  const wishes = Object.entries({ release: true, hook, before, keep, shared, batch, maxFailed, hookOutput })
-  return stepsOf(Object.fromEntries(wishes.filter(([, value]) => value !== undefined)), undone.id)
+  const wishes = { release: true, hook, before, keep, shared, batch, maxFailed, hookOutput }
+  return stepsOf(wishes, undone.id)
 }
 
 /** Without a provider the undo still works for the members that have the folder. */

@@ -29,7 +29,7 @@ import { WatchedDelivery } from './watched-delivery.ts'
 interface Parts extends LeadershipParts {
   readonly viewers: Viewers
   /** Where this node's HTTP API listens. */
-  readonly apiPlace?: (() => ApiPlace) | undefined
+  readonly apiPlace?: () => ApiPlace
 }
 
 export class ClusterDeliveries {

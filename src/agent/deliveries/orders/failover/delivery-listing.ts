@@ -20,7 +20,7 @@ interface Parts extends Pick<Node, 'calls' | 'records'> {
   readonly ledger: Ledger
   readonly viewers: Viewers
   /** Set in a secured cluster. */
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   /** A delivery that this node drives, or has driven to its end. */
   readonly driven: (id: string) => DeliveryInfo | undefined
   readonly hindranceOf: (id: string) => string | undefined
@@ -94,7 +94,7 @@ export class Listing {
     const info = live ?? infoOf(whole)
     const { members, sentBytes, yielding, notice = hindrance } = info
     const lapse = live?.lapse ?? (hindrance !== undefined && whole.standing !== undefined ? 'it has no coordinator' : undefined)
-    const validity = { ...(lapse !== undefined && { lapse }), ...validityOf(whole, guard, calls.selfName) }
+    const validity = { lapse, ...validityOf(whole, guard, calls.selfName) }
     const { source, rollout, warnings = [] } = whole
     const order = shownOrder.parse({
       ...whole,
@@ -104,7 +104,7 @@ export class Listing {
       warnings: warnings.slice(0, MAX_WARNINGS),
       ...(rollout === undefined ? {} : { rollout: { ...rollout, turn: [] } }),
     })
-    const shown = { order, members, sentBytes, validity, ...(yielding && { yielding }), ...(notice === undefined ? {} : { notice }) }
+    const shown = { order, members, sentBytes, validity, yielding, notice }
     return sight === 'whole' ? shown : sight === 'outline' ? asOutline(shown) : withOwnReceipt(shown, viewer!.member!.name, info)
   }
 }

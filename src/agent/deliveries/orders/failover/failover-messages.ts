@@ -1,7 +1,7 @@
 /** The calls by which any node shows and steers a delivery that another one drives (docs/specs/17-records.md §8). */
 import { z } from 'zod'
 import { bytes, errorBody, nodeName, nothing, sentence, time, tokenShown } from '../../../cluster/calls/call-fields.ts'
-import { deliveryId, orderSignature } from '../delivery-messages.ts'
+import { deliveryId, orderSignature } from '../order-schema.ts'
 import type { ShownOrder } from '../ledger/ledger-records.ts'
 import { shownOrder } from '../ledger/order-fields.ts'
 import { deliveryMember } from '../receipt-fields.ts'
@@ -10,7 +10,7 @@ import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Inferred } from '../../../schemas/inferred.ts'
 
 /** The fields that say on whose behalf a node asks (sight/viewers.ts). Version 0.6.0 ignores them. */
-const asker = { ...tokenShown, isForOrder: z.exactOptional(z.literal(true)) }
+const asker = { ...tokenShown, isForOrder: z.optional(z.literal(true)) }
 
 /** How new one node's copy of a delivery is. */
 export type Listed = Inferred<typeof listed>
@@ -27,7 +27,7 @@ const listed = z.object({
 
 /** `deliveries.show`: returns as many of these deliveries as fit into an answer. The first one's members up to `after` are left out. */
 export type ShowParams = Inferred<typeof showParams>
-const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.exactOptional(nodeName), ...asker })
+const showParams = z.object({ ids: z.array(deliveryId).max(1000), after: z.optional(nodeName), ...asker })
 
 /** A delivery as one node knows it. */
 export type Shown = Omit<Inferred<typeof shown>, 'order'> & { readonly order: Omit<ShownOrder, 'members'> }
@@ -36,14 +36,14 @@ const shown = z.object({
   /** Sorted by name. */
   members: z.array(deliveryMember),
   sentBytes: bytes,
-  notice: z.exactOptional(sentence),
-  yielding: z.exactOptional(yieldingMembers),
-  validity: z.exactOptional(z.object({ validUntil: z.exactOptional(time), lapse: z.exactOptional(sentence) })),
+  notice: z.optional(sentence),
+  yielding: z.optional(yieldingMembers),
+  validity: z.optional(z.object({ validUntil: z.optional(time), lapse: z.optional(sentence) })),
   /** Set if `members` lacks the receipts from which the state follows. */
-  outcome: z.exactOptional(
+  outcome: z.optional(
     z.object({
       state: z.enum(['running', 'paused', 'standing', 'done', 'partial', 'failed', 'cancelled']),
-      error: z.exactOptional(errorBody),
+      error: z.optional(errorBody),
     }),
   ),
 })
@@ -63,7 +63,7 @@ const commandParams = z.object({
   command: z.enum(['cancel', 'pause', 'resume', 'force']),
   mayTakeOver: z.boolean(),
   /** Set in a secured cluster. */
-  signed: z.exactOptional(orderSignature),
+  signed: z.optional(orderSignature),
 })
 
 /** `node.api`: where the called node's HTTP API listens. The host is that of the member, so that no node can name another machine. */
@@ -77,9 +77,9 @@ const apiResult = z.object({
 
 export type IndexParams = Inferred<typeof indexParams>
 const indexParams = z.object({
-  id: z.exactOptional(deliveryId),
+  id: z.optional(deliveryId),
   /** Lists only the standing orders, and with `releases` also the running releases. Version 0.6.0 ignores it. */
-  only: z.exactOptional(z.enum(['standing', 'releases'])),
+  only: z.optional(z.enum(['standing', 'releases'])),
   ...asker,
 })
 
@@ -88,7 +88,7 @@ const idParams = z.object({ id: deliveryId })
 /** Whether the called node coordinates a delivery, or has done so to its end. */
 export const DELIVERY_DRIVES = nodeCall(
   'delivery.drives',
-  z.object({ id: deliveryId, isBelowFloor: z.exactOptional(z.boolean()) }),
+  z.object({ id: deliveryId, isBelowFloor: z.optional(z.boolean()) }),
   z.object({ drives: z.boolean() }),
 )
 /**

@@ -19,5 +19,5 @@ export function inheritedRights(
   const reach = guard.reachOf(wordsOf(order, lead.origin), signed)
   if (reach === 'all') return {}
   // A source that needs headers is never read again.
-  return { broughtBy: lead.origin, ...(reach === 'nothing' && source.kind === 'url' && { source: { ...source, hasHeaders: true } }) }
+  return { broughtBy: lead.origin, source: reach === 'nothing' && source.kind === 'url' ? { ...source, hasHeaders: true } : source }
 }

@@ -45,8 +45,8 @@ export interface Coordinated {
 
 export interface LeadershipParts extends Pick<Node, 'records' | 'calls' | 'clock' | 'time' | 'log' | 'closing'> {
   readonly ledger: Ledger
-  readonly guard?: OrderGuard | undefined
-  readonly decisions?: Decisions | undefined
+  readonly guard?: OrderGuard
+  readonly decisions?: Decisions
   readonly graceMs: number
   readonly callTimeoutMs: number
   readonly running: (id: string) => Coordinated | undefined
@@ -274,7 +274,7 @@ export class LeadershipDriver {
         return { type: 'found', found: await this.#find(id) }
       case 'forward': {
         const { to: name, command, mayTakeOver, signed } = request
-        const params = { id, command, mayTakeOver, ...(signed === undefined ? {} : { signed: signed as OrderSignature }) }
+        const params = { id, command, mayTakeOver, signed: signed as OrderSignature | undefined }
         if (name === calls.selfName) await this.#obey(params, name)
         else await calls.call({ name }, DELIVERY_COMMAND, params, { timeoutMs: COMMAND_TIMEOUT_MS, signal })
         break
@@ -335,7 +335,7 @@ export class LeadershipDriver {
     const adapted = {
       ...order,
       ...(isOthers && inheritedRights(guard, inherited as LedOrder, records.held(subjectOf(order.id)))),
-      ...(signed && { signed }),
+      signed,
       ...(order.isTracker && !isTracker && { orphanedAttempt: order.attempt }),
       isTracker,
     }

@@ -137,7 +137,7 @@ export class Lookup {
     let begun: Shown | undefined
     for (let next = 0; next < ids.length;) {
       const after = begun?.members.at(-1)?.name
-      const params: ShowParams = { ids: ids.slice(next, next + MAX_IDS_A_CALL), ...(after === undefined ? {} : { after }), ...token }
+      const params: ShowParams = { ids: ids.slice(next, next + MAX_IDS_A_CALL), after, ...token }
       const { shown, isCut } =
         name === calls.selfName ? listing.show(params, viewers.here(asker)) : await this.#call(name, DELIVERIES_SHOW, params)
       const [first, ...others] = shown
@@ -159,11 +159,11 @@ export class Lookup {
 function orderOfShown({ order, members, outcome }: Shown): SeenOrder {
   const receipts = Object.create(null) as OrderRecord['members']
   for (const { name, receipt } of members) receipts[name] = receipt ?? null
-  return { ...order, members: receipts, ...(outcome && { isPartial: true }) }
+  return { ...order, members: receipts, isPartial: outcome && true }
 }
 
 function infoOfShown(shown: Shown): DeliveryInfo {
   const { members, sentBytes, notice, yielding, validity, outcome } = shown
-  const live = { members, ...validity, ...(notice === undefined ? {} : { notice }), ...(yielding && { yielding }) }
+  const live = { members, ...validity, notice, yielding }
   return { ...infoOf(orderOfShown(shown), undefined, sentBytes), ...live, ...outcome }
 }

@@ -28,7 +28,7 @@ const MEMBER_KEY = 'm/'
 /** An order that has copies. */
 export type LedOrder = OrderRecord & { lead: Lead }
 
-const readableCopy = readingNeeds(copiedOrder.extend({ memberCount: z.exactOptional(z.int().min(0)) }))
+const readableCopy = readingNeeds(copiedOrder.extend({ memberCount: z.optional(z.int().min(0)) }))
 const etcdEntry: z.ZodType<EtcdEntry> = z.object({ term: z.int().min(1), driver: nodeName, rollout })
 
 /** The most warnings that a copy holds. A directory may have thousands. */

@@ -91,8 +91,8 @@ export class RunningGet implements Get {
         ...arriving,
         ...progress,
         ...this.#yields.shown,
-        ...(notice && { notice }),
-        ...(totalBytes === undefined ? {} : { totalBytes }),
+        notice: notice || undefined,
+        totalBytes,
       })
     })
     this.#standstill = new Standstill({
@@ -127,9 +127,7 @@ export class RunningGet implements Get {
     const { notice } = this.#standstill
     return {
       ...infoOf(this.#record),
-      ...(this.#record.ended === undefined
-        ? { haveBytes, ...this.#yields.shown, ...(notice && { notice }), ...(totalBytes === undefined ? {} : { totalBytes }) }
-        : {}),
+      ...(this.#record.ended === undefined ? { haveBytes, ...this.#yields.shown, notice: notice || undefined, totalBytes } : {}),
     }
   }
 
@@ -196,8 +194,8 @@ export class RunningGet implements Get {
     const end = {
       at: clock.now(),
       isCancelled,
-      ...(result === undefined ? {} : { result }),
-      ...(error === undefined ? {} : { error: serialiseError(error) }),
+      result,
+      error: error && serialiseError(error),
     }
     this.#record.ended = end
     ledger.record({ t: 'get-ended', id: this.id, ...end }).catch((failed: unknown) => {
@@ -248,8 +246,8 @@ export class RunningGet implements Get {
       ...wireBytesOf(acquired),
       reusedBytes: acquired.reusedBytes,
       from: acquired.from,
-      ...(rights && { rights }),
-      ...(warnings.length === 0 ? {} : { warnings }),
+      rights,
+      warnings: warnings.length === 0 ? undefined : warnings,
       ...(output === undefined || written === undefined ? {} : { path: output, method: written.method }),
       durationMs: time.now() - startedAt,
     }
@@ -361,15 +359,15 @@ export function infoOf(record: GetRecord): GetInfo {
     id: record.id,
     state: ended === undefined ? 'running' : ended.isCancelled ? 'cancelled' : ended.result === undefined ? 'failed' : 'done',
     source: sourceText(record),
-    ...(record.output === undefined ? {} : { output: record.output }),
-    ...(record.digest === undefined ? {} : { digest: record.digest }),
-    ...(record.priority && { priority: record.priority }),
+    output: record.output,
+    digest: record.digest,
+    priority: record.priority,
     createdAt: record.createdAt,
-    ...(ended === undefined ? {} : { endedAt: ended.at }),
+    endedAt: ended && ended.at,
     haveBytes: bytes ?? 0,
-    ...(bytes === undefined ? {} : { totalBytes: bytes }),
-    ...(ended?.result === undefined ? {} : { result: ended.result }),
-    ...(ended?.error === undefined ? {} : { error: ended.error }),
+    totalBytes: bytes,
+    result: ended?.result,
+    error: ended?.error,
   }
 }
 

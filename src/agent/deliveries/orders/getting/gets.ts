@@ -58,15 +58,15 @@ export class Gets {
     const record: GetRecord = {
       id: order.id ?? newId('get', this.#parts.clock.now()),
       source: withoutHeaders(source),
-      ...(order.output === undefined ? {} : { output: resolve(order.output) }),
-      ...((order.output !== undefined || modes.isPrivate) && { modes }),
-      ...(order.overwrite === undefined ? {} : { overwrite: order.overwrite }),
-      ...(digest === undefined ? {} : { digest: digest.text }),
-      ...(order.priority && { priority: order.priority }),
-      ...(order.allow && { allow: order.allow }),
+      output: order.output === undefined ? undefined : resolve(order.output),
+      modes: (order.output !== undefined || modes.isPrivate) && modes,
+      overwrite: order.overwrite,
+      digest: digest && digest.text,
+      priority: order.priority,
+      allow: order.allow,
       isFresh: order.fresh === true,
       isAttended,
-      ...(order.staleIfError === true ? { mayBeStale: true } : {}),
+      mayBeStale: order.staleIfError || undefined,
       createdAt: this.#parts.clock.now(),
     }
     this.#note(this.#parts.ledger.record({ t: 'get', get: record }))

@@ -60,8 +60,8 @@ export class LedgerState {
         this.names.delete(record.url)
         this.names.set(record.url, {
           contentId: record.contentId,
-          ...(record.version === undefined ? {} : { version: record.version }),
-          ...(record.rules === undefined ? {} : { rules: record.rules }),
+          version: record.version,
+          rules: record.rules,
         })
         trim(this.names, this.#limits.names)
         return
@@ -140,8 +140,8 @@ export class LedgerState {
           get.ended = {
             at: record.at,
             isCancelled: record.isCancelled,
-            ...(record.result === undefined ? {} : { result: record.result }),
-            ...(record.error === undefined ? {} : { error: record.error }),
+            result: record.result,
+            error: record.error,
           }
         })
         trim(this.gets, this.#limits.ended, (get) => get.ended !== undefined)
@@ -252,7 +252,7 @@ export function* recordsOf(order: OrderRecord): Generator<LedgerRecord> {
     yield { t: 'order-member', id: order.id, member }
     if (receipt !== undefined) yield { t: 'order-receipt', id: order.id, receipt }
   }
-  if (ended !== undefined) yield { t: 'order-ended', id: order.id, ...ended, ...(untold === undefined ? {} : { untold }) }
+  if (ended !== undefined) yield { t: 'order-ended', id: order.id, ...ended, untold }
 }
 
 function change<T>(map: Map<string, T>, id: string, mutate: (value: T) => void): void {

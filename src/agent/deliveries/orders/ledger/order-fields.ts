@@ -1,17 +1,15 @@
-/** The fields of an order. The schemas check the copies that come from other nodes, and give the ledger's record its type. */
+/** The fields of a recorded order. The schemas check the copies that come from other nodes, and give the ledger's record its type. */
 import { z } from 'zod'
 import type { Lead } from '../../../../core/delivery/lead.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
-import { bytes, differenceMode, errorBody, hex, nodeName, priority, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
-import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
+import { bytes, errorBody, hex, nodeName, rules, ticket, time } from '../../../cluster/calls/call-fields.ts'
 import { kindOf } from '../../../transfer/sources/kinds/source-kinds.ts'
 import type { RecordedSource } from '../../contents/source-name.ts'
-import { deliveryId, fileAttributes, orderSignature, placing } from '../delivery-messages.ts'
 import { orderedImage } from '../image-kind.ts'
-import { steps } from '../rolling/steps.ts'
+import { deliveryId, orderSignature, orderTerms } from '../order-schema.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string().max(64 * 1024)
 const yes = optional(z.literal(true))
 const amount = z.string().refine(isAmount)
@@ -50,21 +48,8 @@ const source: z.ZodType<RecordedSource> = z.discriminatedUnion('kind', [
 ])
 
 /** The part of an order that every member may see. Parsing drops the rest. */
-export const shownOrder = z.object({
-  id: deliveryId,
+export const shownOrder = orderTerms.extend({
   source,
-  name: text,
-  selector: z.string().max(MAX_SELECTOR_CHARACTERS),
-  dest: text,
-  /** 0 is no limit. */
-  timeoutMs: time,
-  /** The limit on each machine's sending rate; undefined for no limit. */
-  rateBytesPerSec: optional(time),
-  /** If absent, each machine's own option applies. */
-  priority: optional(priority),
-  isUncompressed: yes,
-  /** If absent, each receiver's own option applies. */
-  differences: optional(differenceMode),
   /** The time of the order, by the wall clock. */
   createdAt: time,
   /** The parts of the source that were left out, with the reasons. */
@@ -86,19 +71,8 @@ export const shownOrder = z.object({
   /** The file's size at the time of the order. It is shown until the file has been read. For images it is their size. */
   expectedBytes: optional(bytes),
   lead,
-  createDirectories: z.boolean().default(false),
-  /** Whether the content is a directory tree, where that is known before its manifest. */
-  isTree: optional(z.boolean()),
-  /** The attributes of the source, if it is on this machine, or if it is a content id whose source kept some users out. */
-  attributes: optional(fileAttributes),
-  /** See `OfferParams`. */
-  hasCredentials: optional(z.literal(true)),
-  placing: optional(placing),
-  steps: optional(steps),
   /** For an undo: the id of the release that the members return to. Without it, each member goes back by its own history. */
   returnsTo: optional(deliveryId),
-  /** Its position among all orders, and in the history of its destination. Dry runs and image pulls have none. */
-  rank: optional(time),
   /** The rank is from an `OrderClock`. A stored order may have none, or one by a wall clock. */
   isRanked: yes,
   /** The order has inherited its standing, so its timeout applies only until it is through. */

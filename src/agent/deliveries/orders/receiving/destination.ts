@@ -41,11 +41,11 @@ export interface DestinationRequest extends NamingTerms {
   /** Create the directories that are missing. */
   readonly createDirectories: boolean
   /** Created directories are open to all users if it names an owner or a group, who could not reach their files otherwise. */
-  readonly placing?: Placing | undefined
+  readonly placing?: Placing
   /** Whether the content is a directory, if that is known. */
-  readonly isTree?: boolean | undefined
+  readonly isTree?: boolean
   /** The order's signature, so that a refusal can name the token that signed it. */
-  readonly signed?: OrderSignature | undefined
+  readonly signed?: OrderSignature
   /** The real path of the data directory. The agent's own state in it is no destination, whatever the roots are. */
   readonly realDataDirectory?: string
 }

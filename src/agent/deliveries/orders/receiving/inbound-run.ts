@@ -1,4 +1,5 @@
 /** Carries out the steps of one run as the `Receiver` asks for them, by the order's kind, and makes the receipt. */
+import { defined } from '../../../../core/lib/optional-fields.ts'
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { Failure, RunStage, Step, StepResult } from '../../../../core/delivery/receiver/receiver-types.ts'
 import { assert } from '../../../../core/lib/assert.ts'
@@ -69,7 +70,7 @@ export class InboundRun {
     if (asker !== coordinatorOf(this.#record).name) return {}
     const waitsFor = (await this.#waitsFor(stage, behind, asker))?.slice(0, MAX_WAIT_LENGTH)
     const { isFetching, progress } = this.#content
-    return { ...(waitsFor && { waitsFor }), ...(isFetching && { haveBytes: progress.haveBytes }) }
+    return { waitsFor: waitsFor || undefined, haveBytes: isFetching ? progress.haveBytes : undefined }
   }
 
   /** Completes the sentence "It waits for …". Undefined while the order's transfer moves. */
@@ -130,20 +131,20 @@ export class InboundRun {
         await this.#verify(final, step.isLastFetch)
         return {}
       case 'before': {
-        const { error, beforeHook, onceHook } = Object.assign(this.#outcome, await final.before?.(step.isFirst))
-        this.#earlyHooks = { ...(beforeHook && { beforeHook }), ...(onceHook && { onceHook }) }
+        const { error, beforeHook, onceHook } = Object.assign(this.#outcome, defined(await final.before?.(step.isFirst)))
+        this.#earlyHooks = { beforeHook, onceHook }
         if (error !== undefined) throw deserialiseError(error)
         return {}
       }
       case 'place': {
-        Object.assign(this.#outcome, await final.apply(step.spared))
+        Object.assign(this.#outcome, defined(await final.apply(step.spared)))
         this.#isPlaced = true
         const isWritten = this.#outcome.status !== 'failed'
         if (isWritten) this.#parts.writes.count++
         return { isWritten }
       }
       case 'hook':
-        Object.assign(this.#outcome, await final.runHook?.())
+        Object.assign(this.#outcome, defined(await final.runHook?.()))
         return {}
     }
   }
@@ -223,7 +224,7 @@ export class InboundRun {
   #log({ error, path, receivedBytes, reusedBytes, preview, files }: Receipt, thrown: PolycastError | undefined): void {
     const { log } = this.#parts
     const { id, origin, image, name } = this.#record
-    const about = { delivery: id, origin: origin.name, ...(image && { image: name }) }
+    const about = { delivery: id, origin: origin.name, image: image && name }
     if (files?.left !== undefined)
       log.warn({ logCode: 'old-files-left', ...about, path, left: files.left }, 'old files could not be removed')
     if (error === undefined)

@@ -235,7 +235,7 @@ export class OrderContent {
     const [{ receivedAt }, { time }] = [this.record, this.parts]
     const request = {
       similar,
-      ...(this.#isResumed && { resumedFrom: receivedAt < time.reliableFromMs ? 0 : time.clockAt(receivedAt) }),
+      resumedFrom: this.#isResumed ? (receivedAt < time.reliableFromMs ? 0 : time.clockAt(receivedAt)) : undefined,
       ...this.#requestFor(roots, keepsOthers || isRepair),
       followsFetch: this.parts.writes.count === this.#writesBeforeFetch,
       ...(spared.length === 0 ? {} : { spared }),
@@ -271,7 +271,7 @@ export class OrderContent {
       roots,
       ...(steps?.program === undefined ? rescuing(this.parts, placing) : { mayBeReserved: true }),
       writer: this.parts.writer,
-      ...(attributes === undefined ? {} : { attributes }),
+      attributes,
       placing,
       ...this.parts.login?.lists,
     }
@@ -280,7 +280,7 @@ export class OrderContent {
   #tellProgress(): void {
     const { calls, log, callTimeoutMs } = this.parts
     const { id } = this.record
-    const params = { id, haveBytes: this.progress.haveBytes, ...(this.hungDisk !== undefined && { hungDisk: this.hungDisk }) }
+    const params = { id, haveBytes: this.progress.haveBytes, hungDisk: this.hungDisk }
     calls
       .call(coordinatorOf(this.record), DELIVERY_PROGRESS, params, { timeoutMs: callTimeoutMs, signal: this.signal })
       .catch((error: unknown) => {

@@ -25,12 +25,12 @@ export interface ReceivingParts {
   readonly log: ServiceLog
   readonly defaultPriority: () => Priority
   readonly transfers: Transfers
-  readonly updates?: Updates | undefined
+  readonly updates?: Updates
   readonly hooks: Hooks
   /** Undefined if the agent cannot be upgraded. */
-  readonly program?: OwnProgram | undefined
+  readonly program?: OwnProgram
   /** The deliveries that a timetable holds back at the moment: all, or those from other sites. */
-  readonly pausedWays?: (() => 'all' | 'offsite' | undefined) | undefined
+  readonly pausedWays?: () => 'all' | 'offsite' | undefined
   /** Called after a release or an undo has ended here. */
   readonly onReleased: () => void
   readonly images: () => Promise<ImageKind>
@@ -55,7 +55,7 @@ export interface ReceivingParts {
     | undefined
   readonly callTimeoutMs: number
   /** Set in a secured cluster. */
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
 }
 
 /** The fields of a receipt that a step decides. */

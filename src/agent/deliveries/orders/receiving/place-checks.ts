@@ -92,5 +92,5 @@ async function checkNoReleases({ ledger }: ReceivingParts, path: string, placing
   const endangered = removesOthers ? [...inside, ...(basename(path) === RELEASES ? [dirname(path)] : [])] : []
   for (const one of new Set([path, ...endangered]))
     if (await holdsReleases(one))
-      throw fail('dest-has-releases', { path: one, ...(one.startsWith(`${path}/`) && !hasSeveralSources && { variant: 'below' }) })
+      throw fail('dest-has-releases', { path: one, variant: one.startsWith(`${path}/`) && !hasSeveralSources ? 'below' : undefined })
 }

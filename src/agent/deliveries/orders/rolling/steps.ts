@@ -1,6 +1,7 @@
 /** The steps of an order: all that its receivers do beyond writing the content. docs/specs/18-releases.md §1. */
 import { posix } from 'node:path'
 import { z } from 'zod'
+import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmong, withEarlier } from '../../../../core/delivery/destination/shared-names.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'
@@ -15,7 +16,7 @@ export const MAX_SENT_IMAGES = 256
 
 export const CHECKS_A_FILE = '--check tests a single file. For a directory, use --release with --before.'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string()
 const yes = optional(z.literal(true))
 /** The name of a hook, or the id of a delivery. */
@@ -134,28 +135,28 @@ export function stepsOf(wishes: StepWishes, undoes?: string): { steps?: Steps; r
   if (maxFailed !== undefined && (batch ?? once) === undefined)
     throw fail('usage', { reason: 'A limit of failures needs batches: without them all members switch at once.' })
   if (keep !== undefined && release !== true) throw fail('usage', { reason: '--keep applies only to releases: add --release.' })
-  const steps: Steps = {
-    ...(release === true ? { isRelease: true } : {}),
-    ...(keep === undefined ? {} : { keep }),
-    ...(hook === undefined ? {} : { hook }),
-    ...(before === undefined ? {} : { before }),
-    ...(once !== undefined && { once }),
-    ...(check !== undefined && { check }),
-    ...(hookOutput === true && (hook ?? before ?? once ?? check) !== undefined && { showsOutput: true }),
-    ...(shared.length === 0 ? {} : { shared: sharedPaths(shared) }),
-    ...(force === true && release !== true ? { isForced: true } : {}),
-    ...((batch ?? once) === undefined ? {} : { isBatched: true }),
-    ...(undoes === undefined ? {} : { undoes }),
-    ...(window !== undefined && { window }),
-    ...(program && { program }),
-    ...(load && { load: { ...(wanted && { engine: wanted }), ...(load === 'only' && { isOnly: true }) } }),
-  }
-  if (Object.keys(steps).length === 0) return {}
+  const steps = unlessEmpty<Steps>({
+    isRelease: release || undefined,
+    keep,
+    hook,
+    before,
+    once,
+    check,
+    showsOutput: hookOutput === true && (hook ?? before ?? once ?? check) !== undefined ? true : undefined,
+    shared: shared.length === 0 ? undefined : sharedPaths(shared),
+    isForced: force === true && release !== true ? true : undefined,
+    isBatched: (batch ?? once) === undefined ? undefined : true,
+    undoes,
+    window,
+    program,
+    load: load && { engine: wanted, isOnly: load === 'only' ? true : undefined },
+  })
+  if (steps === undefined) return {}
   if (steps.isBatched !== true) return { steps }
   // The member that runs `once` is a batch of its own. Without `batch`, all others follow it at once.
   const rollout = newRollout(batch ?? '100%', maxFailed)
   const batches = once === undefined || rollout.batches[0] === '1' ? rollout.batches : ['1', ...rollout.batches]
-  return { steps, rollout: { ...rollout, batches, ...(skipAbsent === true && { skipsAbsent: true }) } }
+  return { steps, rollout: { ...rollout, batches, skipsAbsent: skipAbsent || undefined } }
 }
 
 /** Whether a path is relative, in its shortest form, and stays inside a release. */

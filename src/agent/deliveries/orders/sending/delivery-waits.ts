@@ -77,11 +77,7 @@ function byUrgency(a: MemberProgress, b: MemberProgress): number {
 }
 
 /** `wait` is undefined if the member is making progress. */
-async function ask(
-  { calls, clock }: Parts,
-  id: string,
-  name: string,
-): Promise<{ wait: string | undefined; haveBytes?: number | undefined }> {
+async function ask({ calls, clock }: Parts, id: string, name: string): Promise<{ wait: string | undefined; haveBytes?: number }> {
   // The wait has a second timeout here, because the call's own runs in the data plane's thread, which may be what hangs.
   const calling = calls.call({ name }, DELIVERY_WAIT, { id }, { timeoutMs: ASK_MS }).catch(() => undefined)
   const answer = await within(clock, ASK_MS, calling)

@@ -53,9 +53,9 @@ export async function packImages(
       name: images.length === 1 ? images[0]!.name : `${images[0]!.name} and ${images.length - 1} more`,
       archive: {
         source: sourceText({ source: withoutHeaders(source) }),
-        ...(name && { name }),
-        ...(pick && { pick }),
-        ...(warnings.length > 0 && { warnings }),
+        name: name || undefined,
+        pick: pick || undefined,
+        warnings: warnings.length > 0 ? warnings : undefined,
       },
       expectedBytes: bytes,
     },

@@ -1,6 +1,7 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
 import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
 import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { fail } from '../../../../system/errors.ts'
 import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../../outputs/source-choice.ts'
@@ -38,13 +39,13 @@ export async function choiceOf(
   const isInOne = sources?.every((one) => basename(one) === one) !== false
   const rules = source.kind === 'path' && isInOne ? await rulesFor(source.path, exclude) : exclude
   if (rules.length > 0) await (await import('./rule-checks.ts')).checkRules(rules, source.kind === 'path' ? source.path : undefined, order)
-  const choice: SourceChoice = {
-    ...(rules.length === 0 ? {} : { rules }),
-    ...(sources && { sources }),
-    ...(copyLinks ? { copiesLinks: true, ...(secretsIn === undefined ? {} : { secretsIn }) } : {}),
-    ...(allowEmpty ? { allowsEmpty: true } : {}),
-  }
-  return Object.keys(choice).length === 0 ? undefined : choice
+  return unlessEmpty({
+    rules: rules.length === 0 ? undefined : rules,
+    sources,
+    copiesLinks: copyLinks || undefined,
+    secretsIn: copyLinks ? secretsIn : undefined,
+    allowsEmpty: allowEmpty ? true : undefined,
+  })
 }
 
 /**

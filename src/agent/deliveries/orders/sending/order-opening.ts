@@ -3,7 +3,7 @@
  * running by then, or inherited from a coordinator that never saw its source answer. docs/specs/03-deliveries.md §3.
  */
 import { basename } from 'node:path'
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../../../core/lib/optional-fields.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { SourceChoice } from '../../../../outputs/source-choice.ts'
@@ -28,7 +28,7 @@ export interface OpeningParts extends DryRunParts {
   readonly calls: Calls
   readonly ledger: Ledger
   readonly ticketSupplier: TicketSupplier
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   readonly standingLike: (order: OrderRecord, signer: OrderSigner | undefined) => Promise<string[]>
 }
 
@@ -64,7 +64,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
     priority: order.priority,
     forMember: order.broughtBy,
     allow: (checked === undefined ? order.placing : allowingWriters(order.placing))?.allow,
-    freshness: { ...freshness, isForDelivery: true, ...(given && { since: given.since }) },
+    freshness: { ...freshness, isForDelivery: true, since: given && given.since },
     again: given === undefined ? readingAgain(order) : checked,
     isKept: given?.isKept === true && !isDryRun,
     // An undo may bring an earlier release to members that no longer have its folder.
@@ -89,7 +89,7 @@ export async function openSource(parts: OpeningParts, order: OrderRecord, signal
   if (given !== undefined) return { ...supply, terms }
   // The last coordinator may have made offers just before it was lost, so the source counts as read again.
   if (order.signed === undefined) return { ...supply, terms, isAnew: true }
-  if (!isMoved && isDeepStrictEqual(whole.placing, order.placing)) return { ...supply, terms: { ...terms, name: order.name }, isAnew: true }
+  if (!isMoved && isSameData(whole.placing, order.placing)) return { ...supply, terms: { ...terms, name: order.name }, isAnew: true }
   throw fail('cancelled', {
     reason: 'the source gave a file name, ignore rules or rights that the signed order does not cover; send it again',
   })

@@ -36,7 +36,7 @@ import { courseOf } from './order-course.ts'
 export interface ReceiverParts {
   readonly calls: Calls
   readonly inventory: Pick<Inventory, 'unlisted'>
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
 }
 
 export interface SendingParts extends ReceiverParts {
@@ -50,15 +50,15 @@ export interface SendingParts extends ReceiverParts {
 export interface ReceiverWishes extends Allowing {
   readonly selector: string
   /** A machine that is no receiver, although the selector may match it. */
-  readonly without?: string | undefined
+  readonly without?: string
   readonly isStanding?: boolean
   /** The selectors of the earlier orders that this one continues: those whose standing it inherits, or the releases that it undoes. */
-  readonly inheritedFrom?: readonly string[] | undefined
+  readonly inheritedFrom?: readonly string[]
   readonly requiresAll?: boolean
   /** The order is a rollout that keeps machines that are off among its members, and goes on without them. */
   readonly skipsAbsent?: boolean
   /** With a timeout, an order can wait for named machines although no other one matches. */
-  readonly timeoutMs?: number | undefined
+  readonly timeoutMs?: number
 }
 
 export interface Receivers {
@@ -100,12 +100,12 @@ export async function chooseReceivers(parts: ReceiverParts, wishes: ReceiverWish
   const unmatched = isStanding ? unmatchedTerms(selector, known).slice(0, MAX_SHOWN_NAMES + 1) : []
   const fields: Receivers['fields'] = {
     members: Object.fromEntries(names.map((name) => [name, null])),
-    ...(without !== calls.selfName && { here: true }),
-    ...(without !== undefined && meant.length < matching.length && { leftOut: without }),
-    ...(stopped.length > 0 && { stopped }),
-    ...(unmatched.length > 0 && { unmatched }),
-    ...(requiresAll && { requiresAll }),
-    ...(skipsOff && { skipsOff }),
+    here: without !== calls.selfName ? true : undefined,
+    leftOut: without !== undefined && meant.length < matching.length ? without : undefined,
+    stopped: stopped.length > 0 ? stopped : undefined,
+    unmatched: unmatched.length > 0 ? unmatched : undefined,
+    requiresAll: requiresAll || undefined,
+    skipsOff: skipsOff || undefined,
   }
   return { names, live, fields }
 }

@@ -2,7 +2,6 @@
  * Takes the orders that are given to this node: it checks each, opens its source, and makes its record.
  * sent-deliveries.ts runs it from there.
  */
-import type { DifferenceMode } from '../../../../core/lib/difference-terms.ts'
 import type { Priority } from '../../../../core/lib/priority.ts'
 import { TREE_MEDIA_TYPE } from '../../../../core/content/tree.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
@@ -42,7 +41,7 @@ import { attributesFor, choiceOf, sparing } from './order-choice.ts'
 import { placingWithSource } from './source-terms.ts'
 import { expectedName } from './order-opening.ts'
 import { packImages } from './image-orders.ts'
-import { priorityFields } from './order-priority.ts'
+import { resolvePriority, resolveTerms, type OrderDefaults } from './order-defaults.ts'
 import { NO_SUPPLY, type Supply } from './ticket-supplier.ts'
 import type { SentDeliveries } from './sent-deliveries.ts'
 import { giveNotice } from './receiver-calls.ts'
@@ -59,6 +58,7 @@ import { modesOfSource } from '../../../../outputs/private-source.ts'
 
 interface Parts
   extends
+    OrderDefaults,
     Pick<SendingParts, 'timeoutMs' | 'missingSetup'>,
     Pick<SentDeliveryParts, 'ledger' | 'calls' | 'clock' | 'time' | 'guard' | 'dataPlane' | 'ticketSupplier' | 'closing' | 'images'> {
   readonly publisher: Pick<ContentPublisher, 'ordered' | 'want'>
@@ -67,9 +67,6 @@ interface Parts
   readonly destinations: Destinations
   readonly inventory: Inventory
   readonly dataDirectory: string
-  readonly isUncompressed: boolean
-  readonly differences: () => DifferenceMode
-  readonly defaultPriority: () => Priority
 }
 
 /** How an order is given; `abort` ends with the delivery. */
@@ -180,7 +177,7 @@ export class Orders {
     const record: OrderRecord = { id: newId('undo', createdAt), createdAt, givenAt: this.#nextGivenAt(), timeoutMs, ...planned }
     if (this.#parts.isUncompressed) record.isUncompressed = true
     const names = Object.keys(record.members)
-    Object.assign(record, priorityFields(this.#parts, undefined), await this.#rank(record, names, signer))
+    Object.assign(record, { priority: resolvePriority(this.#parts) }, await this.#rank(record, names, signer))
     if (record.standing !== undefined) record.replaces = await cluster.standingLike(record, signer)
     return this.#sent.begin(record, { source: planned.source, supply, abort, signer })
   }
@@ -189,7 +186,7 @@ export class Orders {
   async pull(
     order: Required<Pick<OrderRecord, 'id' | 'name' | 'selector' | 'timeoutMs' | 'image'>>,
     { fields }: Receivers,
-    { signer, priority }: { readonly signer?: OrderSigner | undefined; readonly priority?: Priority },
+    { signer, priority }: { readonly signer?: OrderSigner; readonly priority?: Priority },
   ): Promise<SentDelivery> {
     this.#sent.mustHaveRoom(priority)
     const source = { kind: 'id', id: pinnedName(order.image) } as const
@@ -197,7 +194,7 @@ export class Orders {
       ...order,
       ...{ source, dest: '', createDirectories: false, ticket: NO_TICKET, isTracker: false, attempt: 0 },
       ...fields,
-      ...priorityFields(this.#parts, priority),
+      priority: resolvePriority(this.#parts, priority),
       createdAt: this.#parts.clock.now(),
       givenAt: this.#nextGivenAt(),
     }
@@ -280,29 +277,24 @@ export class Orders {
     const { fresh: isFresh = false, staleIfError: mayBeStale = false } = order
     const placing = isDryRun ? { ...placingWithSource(order), dryRun: true as const } : placingWithSource(order)
     if (isDryRun) delete shape.namedContent
-    const { differences = this.#parts.differences() } = order
     const record: OrderRecord = {
       id,
       source: withoutHeaders(source),
       ...target,
-      createDirectories: order.createDirectories === true,
+      ...resolveTerms(this.#parts, order),
       ...shape,
       ...packed?.fields,
-      ...(placing === undefined ? {} : { placing }),
-      ...(placing?.mode !== undefined && modesOfSource(order).isPrivate && { hasCredentials: true }),
-      ...(choice === undefined ? {} : { choice }),
+      placing,
+      hasCredentials: placing?.mode !== undefined && modesOfSource(order).isPrivate ? true : undefined,
+      choice,
       timeoutMs,
-      ...(order.rateBytesPerSec === undefined || order.rateBytesPerSec === 0 ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-      ...priorityFields(this.#parts, order.priority),
-      ...((order.compress === false || this.#parts.isUncompressed) && { isUncompressed: true }),
-      ...(differences !== 'auto' && { differences }),
       createdAt,
       givenAt,
       opening: { isFresh, mayBeStale, isNamed: (packed ?? order.name) !== undefined },
       ticket: NO_TICKET,
       isTracker: false,
       ...steps,
-      ...(isStanding && { standing: 'beginning' }),
+      standing: isStanding ? 'beginning' : undefined,
       ...fields,
       attempt: 0,
     }
@@ -361,13 +353,13 @@ export class Orders {
     if (source.kind === 'id') {
       const info = await this.#parts.dataPlane.content(source.id).catch(() => undefined) // an ambiguous id is refused when it is opened
       if (info === undefined) return {}
-      return { isTree: info.mediaType === TREE_MEDIA_TYPE, ...(info.state === 'complete' ? { namedContent: info.id } : {}) }
+      return { isTree: info.mediaType === TREE_MEDIA_TYPE, namedContent: info.state === 'complete' ? info.id : undefined }
     }
     const found = await pooled.stat(nativePath(source.path)).catch(() => undefined)
     if (found === undefined) return {}
     const mode = sentMode(source.path, found.isDirectory() ? 'directory' : 'file', found.mode)
     const attributes = { mode, modifiedAtMs: sentTimeMs(found.mtimeMs, hasTimes) }
-    return { isTree: found.isDirectory(), attributes, ...(found.isFile() ? { expectedBytes: found.size } : {}) }
+    return { isTree: found.isDirectory(), attributes, expectedBytes: found.isFile() ? found.size : undefined }
   }
 
   /** The steady time, made unique. It identifies and orders this node's orders, also across restarts. */

@@ -11,6 +11,7 @@ import type { OfferParams } from '../delivery-messages.ts'
 import type { OrderRecord } from '../ledger/ledger-records.ts'
 import type { Ledger } from '../ledger/ledger.ts'
 import { featuresOf, withNeeds } from '../order-needs.ts'
+import { offeredTermsOf } from '../order-schema.ts'
 import { termsOf, wordsOf } from '../order-words.ts'
 import type { Ranks } from '../ranks.ts'
 import type { Supply } from './ticket-supplier.ts'
@@ -23,7 +24,7 @@ export interface ReceiverCallParts extends Pick<Node, 'calls' | 'time' | 'log' |
   readonly callTimeoutMs: number
   readonly images: () => Promise<ImageKind>
   /** Set in a secured cluster. */
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
 }
 
 interface CallingDelivery {
@@ -49,7 +50,7 @@ export function giveNotice({ calls, guard }: Pick<ReceiverCallParts, 'calls' | '
   const members = Object.keys(order.members)
   const isUpdate = steps?.isRelease !== true && placing?.replace !== true && placing?.dryRun !== true
   if (source.kind !== 'path' || isTree !== true || !isUpdate || members.length > MAX_NOTICES) return
-  const options = { timeoutMs: NOTICE_TIMEOUT_MS, signal, ...(guard && { allowedTags: selectedTagsOf(order) }) }
+  const options = { timeoutMs: NOTICE_TIMEOUT_MS, signal, allowedTags: guard && selectedTagsOf(order) }
   // A failed notice is ignored. That member looks at its files once the content has arrived.
   for (const member of members) calls.call({ name: member }, DELIVERY_NOTICE, { id, name, dest }, options).catch(() => undefined)
 }
@@ -64,11 +65,10 @@ export async function callReceiver(parts: ReceiverCallParts, delivery: CallingDe
     switch (call.method) {
       case 'offer': {
         await supply.written
-        const offer = { ...about, ...offerOf(parts, order, supply.current as Supply, delivery.isToBeInvited(call.member)) }
-        if (call.retryOf !== undefined) offer.retryOf = call.retryOf
+        const offer = { ...offerOf(parts, order, supply.current as Supply, delivery.isToBeInvited(call.member)), retryOf: call.retryOf }
         // The member was selected by the tags that it announces. An offer contains the ticket, so it is sent only if the member's
         // certificate allows those tags.
-        const options = { timeoutMs, signal, ...(parts.guard && { allowedTags: selectedTagsOf(order) }) }
+        const options = { timeoutMs, signal, allowedTags: parts.guard && selectedTagsOf(order) }
         if (image !== undefined) return await (await images()).offer(callee, { ...offer, image }, options)
         if (calls.isLive(call.member) && !featuresOf(order).every((feature) => calls.supports(call.member, feature)))
           throw fail('member-outdated', callee)
@@ -105,35 +105,24 @@ function selectedTagsOf(order: OrderRecord): Record<string, string[]> {
   return tags
 }
 
-function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTracker }: Supply, isInvited: boolean): Omit<OfferParams, 'id'> {
+function offerOf(parts: ReceiverCallParts, order: OrderRecord, { ticket, isTracker }: Supply, isInvited: boolean): OfferParams {
   const { calls, ledger, time, ranks, guard } = parts
   const { series, number } = order.lead ?? { series: ledger.series, number: order.givenAt }
   const signed = order.signed ?? guard?.sign(wordsOf(order, calls.selfName), termsOf(order))
   const ageMs = time.now() - order.givenAt
   return {
-    ...(order.steps === undefined ? {} : { steps: order.steps }),
+    ...offeredTermsOf(order),
+    ...toldLead(order),
     ticket: isTracker && isInvited ? { ...ticket, multicastWaitMs: MULTICAST_WAIT_MS } : ticket,
     attempt: order.attempt,
-    ...(order.anewFrom === undefined ? {} : { anewFrom: order.anewFrom }),
-    name: order.name,
-    dest: order.dest,
-    createDirectories: order.createDirectories,
-    ...(order.isTree === undefined ? {} : { isTree: order.isTree }),
-    ...(order.attributes === undefined ? {} : { attributes: order.attributes }),
-    ...(order.hasCredentials && { hasCredentials: true }),
-    ...(order.placing === undefined ? {} : { placing: order.placing }),
-    ...(order.returnsTo === undefined ? {} : { target: { contentId: order.contentId ?? '', isTree: order.isTree !== false } }),
-    ...(order.rank === undefined ? {} : { rank: order.rank }),
-    ...(order.isRanked === true && { orderTime: Math.max(order.rank ?? 0, ranks.now() ?? 0) }),
-    ...(order.standing === undefined ? {} : { isStanding: true }),
-    ...(order.standing === 'through' && { isThrough: true }),
+    anewFrom: order.anewFrom,
+    target: order.returnsTo === undefined ? undefined : { contentId: order.contentId ?? '', isTree: order.isTree !== false },
+    orderTime: order.isRanked === true ? Math.max(order.rank ?? 0, ranks.now() ?? 0) : undefined,
+    isStanding: order.standing && true,
+    isThrough: order.standing === 'through' ? true : undefined,
     order: { series, number, ageMs: Math.max(0, ageMs) },
-    ...(!hasTimeout(order) ? {} : { remainingMs: Math.max(0, order.timeoutMs - ageMs) }),
-    ...(order.rateBytesPerSec === undefined ? {} : { rateBytesPerSec: order.rateBytesPerSec }),
-    ...(order.priority && { priority: order.priority }),
-    ...(order.isUncompressed === true && { isUncompressed: true }),
-    ...(order.differences && { differences: order.differences }),
+    remainingMs: hasTimeout(order) ? Math.max(0, order.timeoutMs - ageMs) : undefined,
     progressMs: isTracker && order.steps?.images === undefined ? 0 : RECEIVER_PROGRESS_MS,
-    ...(signed === undefined ? {} : { signed }),
+    signed,
   }
 }

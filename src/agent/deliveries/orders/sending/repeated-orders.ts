@@ -1,5 +1,5 @@
 /** Compares an order with the delivery that already has its id. The same order gets that delivery, and any other is refused. */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../../../core/lib/optional-fields.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'
@@ -67,7 +67,7 @@ export async function sameOrder(parts: Parts, known: Delivery | Promise<Delivery
   const { images: _images, ...wished } = steps ?? {}
   if (
     isSame &&
-    isDeepStrictEqual([placing, wished], [placingOf(order) ?? {}, courseOf(asRecorded(order, { steps, isStanding: false })).steps ?? {}])
+    isSameData([placing, wished], [placingOf(order) ?? {}, courseOf(asRecorded(order, { steps, isStanding: false })).steps ?? {}])
   )
     return delivery
   throw fail('bad-request', { reason: `${other}, with other options for the destination` })
@@ -94,5 +94,5 @@ export function isSameTarget(info: DeliveryInfo, given: SendOrder): boolean {
     info.hook,
     info.isStanding === true,
   ]
-  return isDeepStrictEqual([...asked, rollout?.batches, rollout?.maxFailed], [...known, info.rollout?.batches, info.rollout?.maxFailed])
+  return isSameData([...asked, rollout?.batches, rollout?.maxFailed], [...known, info.rollout?.batches, info.rollout?.maxFailed])
 }

@@ -148,7 +148,7 @@ export class SentDelivery {
     const { standing, ended } = this.order
     const loss = standing === 'through' && ended === undefined ? this.#supply.loss : undefined
     const signed = validityOf(this.order, this.#parts.guard, this.#parts.calls.selfName)
-    return { ...(loss && { lapse: `no node can give its content (${loss.code})` }), ...signed }
+    return { lapse: loss && `no node can give its content (${loss.code})`, ...signed }
   }
 
   /** Calls back at once with `started` and the receipts so far, and then with each later event. The returned function unsubscribes. */
@@ -275,14 +275,14 @@ export class SentDelivery {
       case 'reopen':
         return this.#then(this.#supply.reopen(), () => ({ type: 'supply' }))
       case 'renew':
-        return this.#then(this.#supply.renew().catch(serialiseError), (error) => ({ type: 'renewed', ...(error ? { error } : {}) }))
+        return this.#then(this.#supply.renew().catch(serialiseError), (error) => ({ type: 'renewed', error: error || undefined }))
       case 'rescue':
         return void this.#supply.rescue()
       case 'served':
         return this.#supply.served()
       case 'end-replaced':
         this.#stood = this.info()
-        return this.#then(this.#parts.endReplaced(order), (notice) => ({ type: 'replaced-ended', ...(notice ? { notice } : {}) }))
+        return this.#then(this.#parts.endReplaced(order), (notice) => ({ type: 'replaced-ended', notice: notice || undefined }))
       case 'progress': {
         if (output.members.length > 0) {
           this.#standstill.moved()
@@ -337,7 +337,7 @@ export class SentDelivery {
       .sync()
       .then(() => leadership.decide(this.order))
       .catch(asPolycastError)
-    this.handle({ type: 'committed', ...(error ? { hindrance: `${error.message} ${error.advice}` } : {}) })
+    this.handle({ type: 'committed', hindrance: error ? `${error.message} ${error.advice}` : undefined })
   }
 
   #supplyLine(source: SourceName | undefined): SupplyLine {
@@ -447,7 +447,7 @@ export class SentDelivery {
     const receiving = [...this.#coordinator.openMembers].filter(({ state }) => state === 'receiving')
     if (receiving.length === 0) return undefined
     const receivers = receiving.toSorted((a, b) => a.haveBytes - b.haveBytes).map(({ name }) => name)
-    return { ...((image ?? archive) === undefined && { swarmId: ticket.swarmId }), tracker: ticket.trackers[0], receivers }
+    return { swarmId: (image ?? archive) === undefined ? ticket.swarmId : undefined, tracker: ticket.trackers[0], receivers }
   }
 
   async #explain(): Promise<string | undefined> {

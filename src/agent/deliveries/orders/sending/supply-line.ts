@@ -20,7 +20,7 @@ export interface SupplyLineParts extends Pick<Node, 'dataPlane' | 'calls' | 'clo
   readonly ledger: Ledger
   readonly ticketSupplier: TicketSupplier
   readonly rates: SupplyRates
-  readonly updates?: Updates | undefined
+  readonly updates?: Updates
   /** Opens the source of an order that was recorded before its source answered. */
   readonly openSource: OpenSource
 }
@@ -317,7 +317,7 @@ export class SupplyLine {
     const { ledger } = this.#parts
     const { id } = this.#delivery.order
     await Promise.all([
-      ledger.record({ t: 'order-ticket', id, ticket, isTracker, warnings, attempt, ...(isAnew && { isAnew }) }),
+      ledger.record({ t: 'order-ticket', id, ticket, isTracker, warnings, attempt, isAnew }),
       terms && ledger.record({ t: 'order-opened', id, terms }),
     ])
   }

@@ -42,7 +42,7 @@ export class SupplyRates {
     const { swarmId, trackers } = ticket
     if (isTracker) return this.#parts.dataPlane.beginDelivery(swarmId, rateBytesPerSec, false, priority ?? this.#parts.defaultPriority())
     const over = new AbortController()
-    const params = { id: randomUUID(), swarmId, bytesPerSec: rateBytesPerSec, ...(priority && { priority }) }
+    const params = { id: randomUUID(), swarmId, bytesPerSec: rateBytesPerSec, priority }
     void this.#tell(params, { id, tracker: trackers[0] ?? '', over: over.signal })
     return () => {
       over.abort()

@@ -25,11 +25,11 @@ export interface Supply {
   /** The source was read again, and may have had another content by then than the one that was offered before. */
   readonly isAnew?: true
   /** One sentence for each part of the source that was left out, with the reason. */
-  readonly warnings?: readonly string[] | undefined
+  readonly warnings?: readonly string[]
   /** The rules of the ignore file of a prefix. */
-  readonly rules?: readonly string[] | undefined
+  readonly rules?: readonly string[]
   /** See `Opened`. */
-  readonly rights?: SourceRights | undefined
+  readonly rights?: SourceRights
   /** Set for the first supply of an order. */
   readonly terms?: OpenedTerms
   /** Resolves with undefined if no reachable node knows the content's id; the receipts will then tell it. Rejects if the source fails. */

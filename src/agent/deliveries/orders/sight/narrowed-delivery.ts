@@ -15,7 +15,7 @@ export function withOwnReceipt(shown: Shown, member: string, { state, error }: P
     order: { ...order, ...end, warnings: [...warnings, `Only the receipt of ${member} is shown. ${TO_SEE_ALL}`] },
     members,
     sentBytes: 0,
-    ...(shown.validity && { validity: shown.validity }),
+    validity: shown.validity,
     outcome: { state, ...told },
   }
 }
@@ -26,17 +26,17 @@ export function asOutline({ order, members, validity }: Shown): Shown {
   const end = ended && { ended: { at: ended.at, isCancelled: ended.isCancelled, sentBytes: 0 } }
   return {
     order: { ...rest, ...end, source: { kind: 'id', id: '' } },
-    members: members.map(({ name, state, receipt }) => ({ name, state, haveBytes: 0, ...(receipt && { receipt: outlineOf(receipt) }) })),
+    members: members.map(({ name, state, receipt }) => ({ name, state, haveBytes: 0, receipt: receipt && outlineOf(receipt) })),
     sentBytes: 0,
-    ...(validity && { validity }),
+    validity,
   }
 }
 
 function outlineOf({ member, status, error, hook, totalBytes, at }: Receipt): Receipt {
   return {
     ...{ member, status, totalBytes, at, receivedBytes: 0, reusedBytes: 0, durationMs: 0 },
-    ...(error && { error: { code: error.code, message: '', advice: '', isRetryable: error.isRetryable, params: {} } }),
-    ...(hook && { hook: { name: hook.name, output: '', durationMs: 0 } }),
+    error: error && { code: error.code, message: '', advice: '', isRetryable: error.isRetryable, params: {} },
+    hook: hook && { name: hook.name, output: '', durationMs: 0 },
   }
 }
 

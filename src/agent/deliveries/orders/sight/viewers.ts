@@ -27,15 +27,15 @@ import { wantedPath } from '../receiving/wanted-path.ts'
 /** Somebody who does not see everything. Where a viewer is undefined, everything is seen. */
 export interface Viewer {
   /** A member that is no seed. */
-  readonly member?: Pick<Caller, 'name' | 'fixedTags'> | undefined
+  readonly member?: Pick<Caller, 'name' | 'fixedTags'>
   /** A token with limits. */
-  readonly token?: OrderSigner['identity'] | undefined
-  readonly isForOrder?: boolean | undefined
+  readonly token?: OrderSigner['identity']
+  readonly isForOrder?: boolean
 }
 
 /** The party that this node asks for. `signer` is undefined for its operator. */
 export interface Asker {
-  readonly signer?: OrderSigner | undefined
+  readonly signer?: OrderSigner
   /** The answer goes into a new order, and is not shown. */
   readonly isForOrder?: true
 }
@@ -47,7 +47,7 @@ type Seen = Pick<ShownOrder, 'lead' | 'signed' | 'selector' | 'dest' | 'name'>
 
 interface Parts {
   readonly calls: Calls
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   /** This node's root for relative destinations. The other members are assumed to have the same one. */
   readonly destRoot: string
 }
@@ -82,7 +82,7 @@ export class Viewers {
     const { calls, guard } = this.#parts
     const { signer, isForOrder } = asker
     if (guard === undefined || (guard.isSeed && this.here(asker) === undefined)) return {}
-    return { ...(signer && { tokenProof: proveToken(signer, calls.selfName) }), ...(isForOrder && { isForOrder }) }
+    return { tokenProof: signer && proveToken(signer, calls.selfName), isForOrder }
   }
 
   /** Whether this node's operator, or else a token that was shown here, sees all orders. */
@@ -108,10 +108,7 @@ export class Viewers {
   }
 
   /** Whether a viewer sees an entry in the history of a destination. */
-  seesRelease(
-    viewer: Viewer | undefined,
-    { dest, selector, origin }: { dest: string; selector: string; origin?: string | undefined },
-  ): boolean {
+  seesRelease(viewer: Viewer | undefined, { dest, selector, origin }: { dest: string; selector: string; origin?: string }): boolean {
     if (viewer === undefined || this.#mayOrderAt(viewer, dest, selector)) return true
     return viewer.member !== undefined && (viewer.member.name === origin || this.isSelected(viewer.member, selector))
   }

@@ -12,5 +12,5 @@ export async function findPath(path: string): Promise<FoundPath | undefined> {
   const { boot } = systemUptime
   const isTree = found.isDirectory()
   const fileId = hash('sha256', [boot, found.dev, found.ino].join())
-  return { isTree, bytes: isTree ? 0 : Number(found.size), ...(boot === '' ? {} : { fileId }) }
+  return { isTree, bytes: isTree ? 0 : Number(found.size), fileId: boot === '' ? undefined : fileId }
 }

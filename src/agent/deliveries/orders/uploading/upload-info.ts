@@ -4,7 +4,7 @@ import type { Inferred } from '../../../schemas/inferred.ts'
 import { answer, request } from '../../../schemas/named-objects.ts'
 import { choiceFields, sendOrder } from '../order-requests.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const text = z.string()
 const count = z.int().min(0)
 const runs = z.array(z.tuple([count, count]).readonly()).readonly()

@@ -101,7 +101,7 @@ export class Uploads {
     if (totalBytes > uploadLimitBytes || uploadLimitBytes === 0)
       throw fail('upload-too-large', { path, size: formatBytes(totalBytes), node: calls.selfName, limit: formatBytes(uploadLimitBytes) })
     if (files > maxDirectoryFiles) throw fail('too-many-files', { path, limit: maxDirectoryFiles })
-    await deliveries.orders.check({ here: true, ...order }, isTree, signer)
+    await deliveries.orders.check({ ...order, here: order.here ?? true }, isTree, signer)
     // Relative paths are taken below this node's first root. Receivers check again.
     if (signer?.identity.destinations !== undefined) placeOf(destRoots, { dest, name }, signer.identity.destinations, signer.identity.name)
     const owner = ownerOf(signer)
@@ -206,7 +206,7 @@ export class Uploads {
     const { clock, calls, closing } = this.#parts
     const plan = planning && (await within(clock, POLL_MS, planning, closing))
     if (closing.aborted) throw fail('shutting-down', {})
-    return { id, node: calls.selfName, ...(contentId === undefined ? {} : { contentId }), ...(plan === undefined ? {} : { plan }) }
+    return { id, node: calls.selfName, contentId, plan }
   }
 
   /** Answers one request. An upload for which there is no room ends, and gives its room back. */

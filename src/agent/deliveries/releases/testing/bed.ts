@@ -41,7 +41,7 @@ export class Bed {
       run: async (name, { directory: _directory, ...call }) => {
         this.calls.push(call)
         const exitCode = await this.hook(call)
-        return { name, exitCode, output: call.action, durationMs: 1, ...(exitCode === 0 ? {} : { problem: `exited with ${exitCode}` }) }
+        return { name, exitCode, output: call.action, durationMs: 1, problem: exitCode === 0 ? undefined : `exited with ${exitCode}` }
       },
     }
     const quiet = (): void => undefined

@@ -9,7 +9,7 @@ import { bytes } from '../../../cluster/calls/call-fields.ts'
 import { nodeCall } from '../../../cluster/calls/node-call.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import type { Deliveries } from '../../../deliveries/orders/deliveries.ts'
-import { orderSignature } from '../../../deliveries/orders/delivery-messages.ts'
+import { orderSignature } from '../../../deliveries/orders/order-schema.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import type { OrderGuard } from '../../../security/access/order-guard.ts'
 import type { OrderWords } from '../../../security/access/signed-order.ts'
@@ -21,7 +21,7 @@ import type { Inferred } from '../../../schemas/inferred.ts'
 interface Parts extends Pick<Node, 'calls'> {
   readonly stored: StoredImages
   readonly deliveries: Pick<Deliveries, 'cluster' | 'orders'>
-  readonly guard?: OrderGuard | undefined
+  readonly guard?: OrderGuard
   /** The registry for image names that have none. */
   readonly defaultHost: string
 }
@@ -43,14 +43,14 @@ const changeParams = z.object({
   /** The full name. */
   image: text,
   /** The full name that `image send` makes of the same words, where that differs. It is meant if the member has such a sent image. */
-  sentAs: z.exactOptional(text),
+  sentAs: z.optional(text),
   force: z.boolean(),
-  signed: z.exactOptional(orderSignature),
+  signed: z.optional(orderSignature),
 })
 export const IMAGES_CHANGE = nodeCall(
   'images.change',
   changeParams,
-  z.object({ digests: z.array(text), bytes, isSentAs: z.exactOptional(z.literal(true)) }),
+  z.object({ digests: z.array(text), bytes, isSentAs: z.optional(z.literal(true)) }),
 )
 
 export class ImageChanges {
@@ -69,7 +69,7 @@ export class ImageChanges {
       const signed = guard?.sign(wordsOf(order, calls.selfName), { selector: selector ?? `name=${calls.selfName}`, here: true }, signer)
       return { ...order, ...(signed && { signed }) }
     }
-    const change = sign({ action, image, ...(sentAs !== image && { sentAs }), force })
+    const change = sign({ action, image, sentAs: sentAs !== image ? sentAs : undefined, force })
     const warnings = action === 'remove' ? await this.#endStanding([image, sentAs], selector, signer) : []
     const members: ImageReceipt[] = []
     let meant = image
@@ -82,7 +82,12 @@ export class ImageChanges {
       }
     }
     await Promise.all(Array.from({ length: MAX_AT_ONCE }, take))
-    return { action, image: meant, members: members.sort((a, b) => (a.name < b.name ? -1 : 1)), ...(warnings.length > 0 && { warnings }) }
+    return {
+      action,
+      image: meant,
+      members: members.sort((a, b) => (a.name < b.name ? -1 : 1)),
+      warnings: warnings.length > 0 ? warnings : undefined,
+    }
   }
 
   /** Answers `images.change`. Errors: order-refused, those of `StoredImages.change`. */
@@ -137,7 +142,7 @@ export class ImageChanges {
   #parse(name: string, defaultHost = this.#parts.defaultHost): ImageName {
     const image = parseImage(name, defaultHost)
     if (typeof image === 'string') throw fail('image-name-invalid', { name, reason: image })
-    return image.digest === undefined ? { tag: 'latest', ...image } : image
+    return image.digest === undefined ? { ...image, tag: image.tag ?? 'latest' } : image
   }
 }
 

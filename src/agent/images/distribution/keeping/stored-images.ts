@@ -6,6 +6,7 @@
  *
  * Each change can be repeated after a crash. A pin is recorded after its blobs are pinned, and a removal after its blobs are gone.
  */
+import { defined } from '../../../../core/lib/optional-fields.ts'
 import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { Queues } from '../../../../system/queues.ts'
 import type { Node } from '../../../cluster/node/node.ts'
@@ -121,7 +122,13 @@ export class StoredImages {
     const former = this.#pinOfName(pin)
     if (former?.digest !== pin.digest) return pin
     const union = (list: keyof ImageDigests): string[] => [...new Set([...former[list], ...pin[list]])]
-    return { ...former, ...pin, manifests: union('manifests'), blobs: union('blobs'), isUserPin: isUserPin(former) || isUserPin(pin) }
+    return {
+      ...former,
+      ...defined(pin),
+      manifests: union('manifests'),
+      blobs: union('blobs'),
+      isUserPin: isUserPin(former) || isUserPin(pin),
+    }
   }
 
   #sentPin(image: ImageName): Pin | undefined {

@@ -46,7 +46,7 @@ export type ImageRecord =
       readonly at: number
       readonly isPublic?: true
     } & Target)
-  | { readonly t: 'pull'; readonly repository: string; readonly tag?: string | undefined; readonly digest: string; readonly at: number }
+  | { readonly t: 'pull'; readonly repository: string; readonly tag?: string; readonly digest: string; readonly at: number }
   /**
    * Neither the manifests nor the blobs of this pull are evicted. With `sent` the image came by `image send`, and no registry has it.
    * With `isUserPin` a user has pinned that sent image too.
@@ -60,7 +60,7 @@ export type ImageRecord =
 /** An image as it was pulled. */
 export interface PulledName {
   readonly repository: string
-  readonly tag?: string | undefined
+  readonly tag?: string
   readonly digest: string
 }
 

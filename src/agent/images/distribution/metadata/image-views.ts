@@ -79,14 +79,14 @@ export class ImageViews {
       const { digest: blob, mediaType, size: totalBytes } = descriptor
       const isHere = inlineBytes(descriptor) !== undefined || (await this.#parts.supply.held(blob)) !== undefined
       const figures = this.#parts.known.blob(blob)
-      blobs.push({ digest: blob, mediaType, totalBytes, isHere, ...(figures === undefined ? {} : { given: givenOf(figures, totalBytes) }) })
+      blobs.push({ digest: blob, mediaType, totalBytes, isHere, given: figures && givenOf(figures, totalBytes) })
     }
     const pin = this.#parts.known.pins().find((one) => isSame(one, pull))
     return {
       name: `${full}${tag === undefined ? `@${digest}` : `:${tag}`}`,
       registry: host,
       repository: name,
-      ...(tag === undefined ? {} : { tag }),
+      tag,
       digest,
       mediaType: this.#parts.known.manifest(digest)?.mediaType ?? '',
       platforms: await this.#platformsOf(manifests),
@@ -94,7 +94,7 @@ export class ImageViews {
       haveBytes: sum(blobs.filter(({ isHere }) => isHere).map(({ totalBytes }) => totalBytes)),
       pulledAt: at,
       isPinned: pin !== undefined,
-      ...(pin?.sent && { sentBy: { delivery: pin.sent.id, origin: pin.sent.from } }),
+      sentBy: pin?.sent && { delivery: pin.sent.id, origin: pin.sent.from },
       from: originsOf(blobs.map(({ given }) => given?.from ?? {})),
       blobs,
     }

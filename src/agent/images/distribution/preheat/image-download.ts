@@ -94,7 +94,7 @@ export class ImageDownload {
   async run(): Promise<void> {
     const { access, own, pulls, log } = this.#parts
     const { repository, digest, tag, isPublic, mediaType, size, ageMs } = this.#pull.image
-    const image = formatImage({ ...repository, ...(tag === undefined ? {} : { tag }) })
+    const image = formatImage({ ...repository, tag })
     const unlisten = onAbort(this.#pull.signal, () => this.#abort.abort())
     try {
       access.learnReference(repository, tag ?? digest, { digest, mediaType, size }, { isPublic, ageMs, route: this.#originRoute ?? '' })
@@ -205,7 +205,7 @@ export class ImageDownload {
       }
       const key = this.#keys.get(digest)
       try {
-        const blob = await supply.open({ digest, size, preload, ...(key === undefined ? {} : { key: () => Promise.resolve(key) }) }, signal)
+        const blob = await supply.open({ digest, size, preload, key: key === undefined ? undefined : () => Promise.resolve(key) }, signal)
         // With the key, local engines get the blob even while the registry is down.
         if (key !== undefined) orders.learnKey({ repository, digest }, key)
         return await finish(blob)

@@ -68,10 +68,10 @@ export class ImageProvider {
     return {
       route: this.#route,
       manifests,
-      ...(login && { login }),
-      ...(this.#keys.size === 0 ? {} : { keys: Object.fromEntries(this.#keys) }),
-      ...(this.#inline.length === 0 ? {} : { inline: this.#inline }),
-      ...(this.#credential === undefined ? {} : { hasLogin: true }),
+      login,
+      keys: this.#keys.size === 0 ? undefined : Object.fromEntries(this.#keys),
+      inline: this.#inline.length === 0 ? undefined : this.#inline,
+      hasLogin: this.#credential === undefined ? undefined : true,
     }
   }
 

@@ -29,7 +29,7 @@ interface Parts extends PullCoordinationParts {
 export type GivenOrder = Omit<PullOrder, 'login'> & {
   readonly credential?: Credential
   /** The user who orders with a personal token, and so under their own name. */
-  readonly signer?: OrderSigner | undefined
+  readonly signer?: OrderSigner
 }
 
 /** A pull, wherever its coordinator is. */
@@ -81,7 +81,7 @@ export class ImagePulls {
     const found = await this.#find(repository, image.digest ?? tag!, order.credential)
     const { top, isPublic } = found
     const { digest, mediaType, size } = top
-    const ordered = { repository, ...(tag === undefined ? {} : { tag }), digest, mediaType, size, isPublic, ageMs: 0, platforms }
+    const ordered = { repository, tag, digest, mediaType, size, isPublic, ageMs: 0, platforms }
     const begin = () => deliveries.orders.pull({ id, name, selector, timeoutMs, image: ordered }, members, order)
     return coordination.provide(id, found, begin).catch(async (error: unknown) => {
       // Another node has recorded a pull with this id while the image was being resolved here.

@@ -10,7 +10,7 @@ export interface Sought {
   /** A tag, or the digest of a manifest. */
   readonly reference: string
   /** The manifest's entry, if an index lists it. */
-  readonly entry?: Descriptor | undefined
+  readonly entry?: Descriptor
 }
 
 /** As `unlessRefused`, with a fuller message for image-not-found. */

@@ -1,7 +1,8 @@
 /** An order to bring an image to the stores of members, as the HTTP API has it. All other code imports only its type. */
 import { z } from 'zod'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
-import { allow, orderId, orderPriority } from '../../../deliveries/orders/order-requests.ts'
+import { allow, orderId } from '../../../deliveries/orders/order-requests.ts'
+import { orderTerms } from '../../../deliveries/orders/order-schema.ts'
 import { optional, text } from '../../../schemas/api-fields.ts'
 import { request } from '../../../schemas/named-objects.ts'
 import type { Inferred } from '../../../schemas/inferred.ts'
@@ -21,7 +22,7 @@ export const pullOrder = request('PullOrder', 'An order to bring an image to the
       .describe("linux/arm64, or all for every one and the attestations; by default each member's own"),
   ),
   timeoutMs: optional(z.int().min(0).max(Number.MAX_SAFE_INTEGER).describe('0, the default, is no limit')),
-  priority: optional(orderPriority),
+  priority: orderTerms.shape.priority,
   login: optional(
     z
       .strictObject({

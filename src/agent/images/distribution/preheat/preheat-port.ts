@@ -213,8 +213,8 @@ class RegistryOrders {
     const order: GivenOrder = {
       image,
       selector: this.#selectorOf(args.scope ?? ''),
-      ...(credential === undefined || credential === '' ? {} : { credential }),
-      ...(typeof args.platform === 'string' && args.platform !== '' ? { platforms: [args.platform] } : {}),
+      credential: credential === undefined || credential === '' ? undefined : credential,
+      platforms: typeof args.platform === 'string' && args.platform !== '' ? [args.platform] : undefined,
     }
     this.#bring(order).then(
       (pull) => (job.pull = pull),
@@ -230,7 +230,7 @@ class RegistryOrders {
   showPreheat(id: number): object {
     const { state, createdAt, updatedAt, error } = this.#stateOf(id)
     const status = { PENDING: 'WAITING', SUCCESS: 'SUCCESS', FAILURE: 'FAILED' }[state]
-    return { ID: String(id), status, startTime: createdAt, ...(state === 'PENDING' ? {} : { finishTime: updatedAt }), errorMsg: error }
+    return { ID: String(id), status, startTime: createdAt, finishTime: state === 'PENDING' ? undefined : updatedAt, errorMsg: error }
   }
 
   #stateOf(id: number) {

@@ -86,8 +86,8 @@ export class PullCoordination {
     ])
     this.#offered.set(pull, offered.set(to.name, { told, lacks, cancelRepeat }))
     const params = {
-      ...{ id, ...image, attempt, ...(lead && { lead }), ...(priority && { priority }), ...(signed && { signed }) },
-      ...(remainingMs === undefined ? {} : { remainingMs }),
+      ...{ id, ...image, attempt, lead, priority, signed },
+      remainingMs,
       ...metadata,
       ageMs: image.ageMs + (offer.order?.ageMs ?? 0),
       progressMs: Math.max(offer.progressMs, offered.size * PROGRESS_MS_PER_MEMBER),

@@ -38,7 +38,7 @@ export class PullReception {
     const { id, lead, attempt = 0, remainingMs, priority, signed, progressMs, ...rest } = params
     const { manifests: _manifests, keys: _keys, login: _login, route: _route, inline: _inline, hasLogin: _hasLogin, ...image } = rest
     const terms = { image, ticket: NO_TICKET, name: pinnedName(image), dest: '', createDirectories: false, progressMs }
-    const offer = { id, attempt, ...terms, ...(lead && { lead }), ...(priority && { priority }), ...(signed && { signed }) }
+    const offer = { id, attempt, ...terms, lead, priority, signed }
     const key = `${from.name} ${id}`
     remember(this.#waiting, key, params, MAX_WAITING)
     const answer = await this.#parts.deliveries.inbounds
@@ -59,7 +59,7 @@ export class PullReception {
   /** Answers `images.leave`. */
   cancelled({ id, lead, error }: LeaveParams, from: Caller): Promise<CancelResult> {
     const why = error ?? serialiseError(fail('cancelled', { reason: 'its order was ended' }))
-    return this.#parts.deliveries.inbounds.cancel({ id, error: why, ...(lead && { lead }) }, from)
+    return this.#parts.deliveries.inbounds.cancel({ id, error: why, lead }, from)
   }
 
   /** See `ImageKind`. It reports its progress from time to time, and at once when it lacks something. */

@@ -232,7 +232,7 @@ interface SentRequest extends Omit<RegistryQuestion, 'repository' | 'path'> {
   readonly url: URL
   readonly authorization: string | undefined
   /** If set, this form is sent by POST, whatever `method` says. */
-  readonly form?: URLSearchParams | undefined
+  readonly form?: URLSearchParams
   /** Named in errors. */
   readonly host: string
 }

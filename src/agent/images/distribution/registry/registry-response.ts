@@ -17,14 +17,14 @@ export type RegistryResponse = Inferred<typeof registryResponse> & {
 export const registryResponse = z.object({
   /** The HTTP status. 0 means that the registry did not answer, and `reason` says why. */
   status: z.int().min(0).max(599),
-  digest: z.exactOptional(digest),
-  mediaType: z.exactOptional(text),
+  digest: z.optional(digest),
+  mediaType: z.optional(text),
   size: bytes.optional(),
   /** The registry's header WWW-Authenticate. */
   challenge: z.optional(z.string().max(16 * 1024)),
   retryAfter: text.optional(),
   reason: text.optional(),
-  manifest: z.exactOptional(z.base64().max(MAX_SHARED_CHARACTERS)),
+  manifest: z.optional(z.base64().max(MAX_SHARED_CHARACTERS)),
   /** If the registry did not answer: the last known target of the tag, and its age in ms. */
-  last: z.exactOptional(z.object({ digest, mediaType: text, size: bytes, ageMs: z.number().min(0) })),
+  last: z.optional(z.object({ digest, mediaType: text, size: bytes, ageMs: z.number().min(0) })),
 })

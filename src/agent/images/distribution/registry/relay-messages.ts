@@ -11,7 +11,7 @@ export interface RoutedParams {
   readonly repository: Repository
   readonly places: string
   /** The member's client may not use the seed's credentials. */
-  readonly isForGuest?: boolean | undefined
+  readonly isForGuest?: boolean
 }
 
 const routed = {

@@ -43,12 +43,12 @@ export class SeedRelay {
   /** Tries the seeds in the order that the key gives. */
   #call<P extends RoutedParams, R>(call: NodeCall<P, R>, params: P, key: string, signal?: AbortSignal): Promise<R> {
     // The answer chooses the image behind a tag, and a member can call itself a seed in gossip.
-    const options = { timeoutMs: TIMEOUT_MS, needsSeedRole: this.#isSecured, ...(signal && { signal }) }
+    const options = { timeoutMs: TIMEOUT_MS, needsSeedRole: this.#isSecured, signal }
     const ask = (name: string): Promise<R> => this.#calls.call({ name }, call, params, options)
     return askSeeds(this.#calls, key, ask, (reason) => fail('registry-failed', { host: params.repository.host, reason }))
   }
 }
 
 function routedOf({ host, name }: Repository, { placesId, isForGuest }: Route): RoutedParams {
-  return { repository: { host, name }, places: placesId, ...(isForGuest && { isForGuest }) }
+  return { repository: { host, name }, places: placesId, isForGuest: isForGuest || undefined }
 }

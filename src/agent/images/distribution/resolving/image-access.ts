@@ -288,7 +288,7 @@ export class ImageAccess {
     const name = routes.scopeOf(repository, response.route)
     const at = clock.now() - response.ageMs
     if ((book.known.reference(name, reference)?.at ?? -Infinity) > at) return
-    book.note({ t: 'reference', repository: name, reference, at, ...target, ...(response.isPublic ? { isPublic: true } : {}) })
+    book.note({ t: 'reference', repository: name, reference, at, ...target, isPublic: response.isPublic ? true : undefined })
     if (!response.isPublic) return
     this.#rights.prove(name, undefined, response.ageMs)
     book.note({ t: 'public', repository: name, at })

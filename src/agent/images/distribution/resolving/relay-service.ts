@@ -49,7 +49,7 @@ export class RelayService {
   /** Answers `images.relay`. Errors: bad-request, shutting-down. */
   async relay(params: RelayParams): Promise<RelayResult> {
     const { method, path } = params
-    const limits = path.startsWith('blobs/')
+    const limits: { headers: Record<string, string>; maxBytes: number } = path.startsWith('blobs/')
       ? { headers: { range: 'bytes=0-0' }, maxBytes: 0 }
       : { headers: path.startsWith('manifests/') ? { accept: MANIFEST_TYPES } : {}, maxBytes: (MAX_SHARED_CHARACTERS / 4) * 3 }
     try {
@@ -69,14 +69,14 @@ export class RelayService {
   }
 
   /** Answers `images.fetch`. Errors: bad-request, shutting-down, and those of `BlobOrders.open`. */
-  fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
+  fetch(params: FetchParams): Promise<{ key?: string }> {
     // If this seed is closing, it reports `shutting-down`, which makes the member ask another seed.
     return this.#fetch(params).catch((error: unknown) =>
       Promise.reject(this.#closed.signal.aborted ? fail('shutting-down', {}) : explained(error, params)),
     )
   }
 
-  async #fetch(params: FetchParams): Promise<{ key?: string | undefined }> {
+  async #fetch(params: FetchParams): Promise<{ key?: string }> {
     const { orders, log } = this.#parts
     const { digest, size, isForKey, priority } = params
     const { signal } = this.#closed

@@ -56,7 +56,7 @@ const askParams = z.object({ key: z.string().min(1).max(1024) })
 const askResult: z.ZodType<Turn<RegistryResponse>> = z.union([z.object({ answer: registryResponse }), z.object({ errand: z.int() })])
 
 type TellParams = Inferred<typeof tellParams>
-const tellParams = askParams.extend({ errand: z.int(), answer: z.exactOptional(registryResponse) })
+const tellParams = askParams.extend({ errand: z.int(), answer: z.optional(registryResponse) })
 
 /** Asks the coordinator of a question. */
 export const IMAGES_ASK = nodeCall('images.ask', askParams, askResult)

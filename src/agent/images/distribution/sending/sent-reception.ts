@@ -75,7 +75,7 @@ export class SentReception {
       const { name } = images[platforms.indexOf(otherPlatform)]!
       throw fail('image-unfit', { reason: `${name} is only for ${otherPlatform}, and this machine is ${ownPlatform()}` })
     }
-    return { ...(otherPlatform && { otherPlatform }), install: () => this.#install(images) }
+    return { otherPlatform: otherPlatform || undefined, install: () => this.#install(images) }
   }
 
   async #own({ name, digest }: SentImage): Promise<OwnImage> {
@@ -171,7 +171,7 @@ export class SentReception {
       manifest: manifest.bytes,
     }))
     const openBlob = async (digest: string, size: number): Promise<AsyncIterable<Uint8Array>> => this.#bytesOf({ digest, size })
-    const options = { ...(wanted && { engine: wanted }), signal: this.#order.signal }
+    const options = { engine: wanted, signal: this.#order.signal }
     try {
       return await loadIntoEngine((format) => imageArchive(loaded, openBlob, format), options)
     } catch (error) {

@@ -181,7 +181,7 @@ interface UpstreamParts {
   readonly there: Repository
   readonly entry: UpstreamSettings
   readonly layers: readonly Layer[]
-  readonly proxies?: ProxySettings | undefined
+  readonly proxies?: ProxySettings
 }
 
 function upstreamOf(

@@ -7,12 +7,12 @@ export interface Endpoint {
   /** Without a slash at its end: `https://harbor.example.com/v2`. */
   readonly root: string
   /** The value of `?ns=`. */
-  readonly namespace?: string | undefined
+  readonly namespace?: string
   /** The names are in lower case. */
   readonly headers: Readonly<Record<string, string>>
-  readonly tls?: SourceTls | undefined
+  readonly tls?: SourceTls
   /** A member has chosen the host, so it and its redirects may lead only to public addresses and to the hosts of this list. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
 }
 
 export interface Upstream {
@@ -23,7 +23,7 @@ export interface Upstream {
   /** Whether a client's credential may go there. */
   readonly takesCredentials: boolean
   /** The agent's own login, which takes the place of anonymous access. */
-  readonly login?: Login | undefined
+  readonly login?: Login
   /** Whether the operator has chosen its host. Otherwise the client has, by the name of its image. */
   readonly isNamed: boolean
 }

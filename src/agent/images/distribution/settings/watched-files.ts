@@ -14,7 +14,7 @@ import { lenientTextOf } from '../../../../system/files/text-file.ts'
 export type FileState =
   | { readonly text: string; readonly sha256: string }
   /** `bytes` is the size of a file that cannot be read. */
-  | { readonly error: NodeJS.ErrnoException; readonly bytes?: number | undefined }
+  | { readonly error: NodeJS.ErrnoException; readonly bytes?: number }
 
 const LOOK_MS = 1000
 const MAX_FILES = 4096

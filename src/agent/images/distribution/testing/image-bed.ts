@@ -64,12 +64,7 @@ export class ImageNode {
   static async start(
     node: FakeNode,
     deliveries: TestNode,
-    {
-      clock,
-      keep,
-      flags,
-      guard,
-    }: { clock: Clock; keep: (fields: object, message: string) => void; flags: Flags; guard?: OrderGuard | undefined },
+    { clock, keep, flags, guard }: { clock: Clock; keep: (fields: object, message: string) => void; flags: Flags; guard?: OrderGuard },
   ): Promise<ImageNode> {
     const supply = new FakeSupply()
     const figures: Figures = { answers: [], bytes: {}, registry: [], stale: 0, refused: 0 }

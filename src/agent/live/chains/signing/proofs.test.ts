@@ -58,7 +58,7 @@ async function gotAt(node: Chains, listed: Listed): Promise<unknown[]> {
 }
 
 /** The member `m` answers with forged data, and with any proofs that it has. */
-function forge(bed: SigningBed, { proofs, seal }: { proofs?: KeepParams['proofs']; seal?: string | undefined } = {}): void {
+function forge(bed: SigningBed, { proofs, seal }: { proofs?: KeepParams['proofs']; seal?: string } = {}): void {
   const state = { upTo: 2, generation: 9, lostBelow: 0, seal }
   const { certificate } = bed.signer('m')
   bed.up.set('m', (method) => (method === 'chain.key' ? certificate : { ...FORGED_PROGRESS, proofs, state, clears: [], isKept: true }))

@@ -27,7 +27,7 @@ export interface Signer {
 /** A public key in base64, and the certificate that it came in. */
 export interface SavedKey {
   readonly key: string
-  readonly certificate?: string | undefined
+  readonly certificate?: string
 }
 
 /** A publisher's key; `unsigned` for an agent of 0.6.0; undefined for a name that no machine has had, or while nobody can tell. */

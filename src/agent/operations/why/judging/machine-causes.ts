@@ -38,7 +38,7 @@ export function rateLimit(scene: Scene): Verdict | undefined {
   const bytes = isTaking ? witness.receivedBytes + (witness.source?.bytes ?? 0) : witness.sentBytes
   return {
     cause: 'rate-limit',
-    ...(limit.kind === 'delivery' ? {} : { member: witness.name }),
+    member: limit.kind === 'delivery' ? undefined : witness.name,
     sentence: `${words} limited it: it ${limit.isChanged === true ? 'was changed meanwhile, and was as low as' : 'is set to'} ${formatLinkRate(limit.bytesPerSec)}.`,
     evidence: [
       `${witness.name} ${isTaking ? 'took' : 'sent'} ${bytesIn(bytes, wholeMs)}`,

@@ -57,7 +57,7 @@ export function loss(scene: Scene): Verdict | undefined {
   const place = crossing ? `on the way to ${someNames(crossing.far)}` : isEverywhere ? 'in the whole network' : `on the way ${end} ${name}`
   return {
     cause: 'loss',
-    ...(isShared ? {} : { member: name }),
+    member: isShared ? undefined : name,
     sentence: `Packet loss ${place} limited it.`,
     evidence: [
       `${resentPackets} of ${packets} packets ${end} ${name} were sent again (${percent(resentPackets, packets)})`,

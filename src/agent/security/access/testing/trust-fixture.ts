@@ -29,7 +29,7 @@ export class TrustFixture {
 
   #issued(owner: Omit<Identity, 'serial'>, lifetimeMs?: number): { certificate: string; key: string } {
     const key = makeKey()
-    const grant = { publicKey: createPublicKey(key), owner, now: this.now, ...(lifetimeMs === undefined ? {} : { lifetimeMs }) }
+    const grant = { publicKey: createPublicKey(key), owner, now: this.now, lifetimeMs }
     return { certificate: issue(this.authority, grant), key }
   }
 }

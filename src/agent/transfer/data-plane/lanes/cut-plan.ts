@@ -26,7 +26,7 @@ export interface Block {
    */
   readonly endsWith: 'run' | 'chunk' | 'byte'
   /** Set if the block's chunks are kept aside. A failure to write them is not an error. */
-  readonly aside?: WritableFile | undefined
+  readonly aside?: WritableFile
 }
 
 /** The entries of the chunks that a lane has hashed. */

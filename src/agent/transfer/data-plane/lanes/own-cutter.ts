@@ -24,7 +24,7 @@ export interface OwnCutterOptions extends Pick<CutterTools, 'keep'> {
   /** After its abort no file is read, because the descriptors may be closed. */
   readonly signal: AbortSignal
   /** Takes the place of the ranges' files. */
-  readonly readMemory?: ReadMemory | undefined
+  readonly readMemory?: ReadMemory
 }
 
 const readAt = promisify(fs.read)

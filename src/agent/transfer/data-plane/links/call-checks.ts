@@ -33,7 +33,7 @@ export async function makeCall(
   let isReached = false
   const timer = setTimeout(() => {
     const reason = `no answer to ${method} within ${timeoutMs} ms`
-    abort.abort(fail('member-unreachable', { address, reason, ...(isReached && { port: 'open' }) }))
+    abort.abort(fail('member-unreachable', { address, reason, port: isReached ? 'open' : undefined }))
   }, timeoutMs)
   try {
     const { name, identity, send } = await unlessAborted(reach(abort.signal), abort.signal)
@@ -60,7 +60,7 @@ export function checkCalled(
 /** A node as the handler of its call sees it. */
 export function callerOf(name: string, address: string, identity: Identity | undefined): Caller {
   const { role, tags, memberLimits: limits } = identity ?? {}
-  return { name, address, ...(role === 'seed' && { hasSeedRole: true }), ...(tags && { fixedTags: tags }), ...(limits && { limits }) }
+  return { name, address, hasSeedRole: role === 'seed' ? true : undefined, fixedTags: tags, limits }
 }
 
 /** Refuses a member whose certificate has a tag that a call does not allow. Errors: tag-not-certified. */

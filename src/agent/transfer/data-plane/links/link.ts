@@ -79,7 +79,7 @@ export interface DetachedConnection {
 /** The callbacks of a link. All of them come after the hello. */
 export interface LinkOwner {
   /** Set on a secured node. A peer must prove a pass before it is heard about a content. `onUnproved` is called when it has not. */
-  readonly guard?: { readonly passes: SwarmPasses; onUnproved(link: Link, swarmId: string): void } | undefined
+  readonly guard?: { readonly passes: SwarmPasses; onUnproved(link: Link, swarmId: string): void }
   onHello(link: Link): void
   /** Called when a member has opened a connection with a token. The owner detaches, joins or closes it, and gets no more calls about it. */
   onLane(connection: Link, token: string): void
@@ -94,20 +94,20 @@ export interface LinkOwner {
 
 export interface LinkOptions extends LinkIdentity {
   /** The owner of the certificate that the other side has shown; undefined if links are not encrypted. */
-  readonly peer?: Peer | undefined
+  readonly peer?: Peer
   /** Set if the connection has left TLS. The link frees it. */
-  readonly cipher?: FrameCipher | undefined
+  readonly cipher?: FrameCipher
   /** Whether the hello must wait for the first bytes of the other side (`tls-exit.ts`). */
-  readonly speaksSecond?: boolean | undefined
+  readonly speaksSecond?: boolean
   /** Gets the messages and calls of all links. */
   readonly owner: LinkOwner
   /** The link calls these two instead of the owner's `onHello` and `onClose`. */
   readonly onHello: (link: Link) => void
   readonly onClose: (link: Link, reason: string) => void
   /** Called when the other side has accepted a connection that was dialled for a lane. */
-  readonly onLane?: ((link: Link) => void) | undefined
+  readonly onLane?: (link: Link) => void
   /** Set only at the end that dialled the link. Dials another connection in the same way, with the token in its hello. */
-  readonly dialParallel?: ((token: string) => Promise<unknown>) | undefined
+  readonly dialParallel?: (token: string) => Promise<unknown>
   /** Counts received bytes against the download rate, and returns how long to wait before more are read, ms. */
   readonly onTaken: (link: Link, count: number) => number
   /** The download limit; Infinity for none. */
@@ -536,7 +536,7 @@ export class Link implements LinkOutlet {
     this.#machine.used(this.#options.now())
     const channel = this.#channels.open(swarmId)
     const proofs = this.#options.owner.guard?.passes.proofsFor(this.name, swarmId)
-    this.#writeCounted(encodeFrame(channel, { type: 'open', swarmId: fromHex(swarmId)!, ...(proofs === undefined ? {} : { proofs }) }))
+    this.#writeCounted(encodeFrame(channel, { type: 'open', swarmId: fromHex(swarmId)!, proofs }))
     return channel
   }
 

@@ -45,9 +45,9 @@ export interface LinksOptions {
   /** The counters to which a connection's bytes are added when it closes. */
   readonly counts: DataPlaneStats
   /** Set on a secured node, whose links are all encrypted. */
-  readonly trust?: TrustMaterial | undefined
+  readonly trust?: TrustMaterial
   /** Unencrypted links go only to programs of this user and of root (`loopback-peers.ts`). */
-  readonly isForOwnUser?: boolean | undefined
+  readonly isForOwnUser?: boolean
   /** Takes the encrypted connections that do not become links. */
   readonly strangers: Pick<Strangers, 'serve' | 'noteRefused'>
   /** Takes the connections of outbound members that do not become ordinary links. */
@@ -72,7 +72,7 @@ type OtherEnd = Pick<LinkOptions, 'meant' | 'peer' | 'lane' | 'dialParallel' | '
 /** The optional parts of a dial. */
 interface Dial {
   readonly onConnect?: () => void
-  readonly way?: Way | undefined
+  readonly way?: Way
   /** If this is set, the connection may leave TLS. It is called when that happens. */
   readonly onExit?: () => void
   /** Puts a token into the hello. If `onDetached` is set, the connection is for a lane, and the dial calls it instead of resolving. */
@@ -303,7 +303,7 @@ export class Links {
         const isSilent = cause === undefined && socket?.connecting === false
         abort.abort()
         socket?.destroy()
-        reject(fail('member-unreachable', { address, reason, ...(errno && { errno }), ...(isSilent && { port: 'open' }) }, cause))
+        reject(fail('member-unreachable', { address, reason, errno: errno || undefined, port: isSilent ? 'open' : undefined }, cause))
       }
       const startedAt = this.#options.now()
       const { limitMs } = this.#patience

@@ -96,7 +96,7 @@ export class LiveParts {
     }
     const header = Buffer.from(stored.manifest.headerBytes!).toString('base64')
     const { address, passes } = this.#host
-    return { swarmId: id, trackers: [address()], name: stored.info().name, header, ...(passes && { pass: ownPass(passes.nodeKey, id) }) }
+    return { swarmId: id, trackers: [address()], name: stored.info().name, header, pass: passes && ownPass(passes.nodeKey, id) }
   }
 
   async follow(followId: number, ticket: Ticket, fromChunk: number, onChunk: (chunk: number, bytes: Uint8Array) => void): Promise<void> {

@@ -8,7 +8,7 @@ import { CHOICE_REASONS, type Choice } from '../../../../core/multicast/choice/w
 import type { Inferred } from '../../../schemas/inferred.ts'
 import { MAX_OUTPACED, OFFSITE_LIMIT_KINDS, RATE_LIMIT_KINDS } from './transfer-limits.ts'
 
-const optional = z.exactOptional
+const optional = z.optional
 const amount = z.number().min(0).max(Number.MAX_SAFE_INTEGER)
 const nodeName = z.string().min(1).max(255)
 const hex = z.string().regex(/^[0-9a-f]{64}$/)

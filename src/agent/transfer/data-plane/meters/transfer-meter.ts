@@ -165,12 +165,12 @@ export class TransferMeter {
       cpu: { runMs: grown('runMs'), queuedMs: grown('queuedMs'), throttledMs: grown('throttledMs') },
       lanes: { threads: this.#node.options.threads, cores: this.#node.cores(), ...this.#lanes.facts() },
       limits: limits.filter((limit) => !offsiteLimits.includes(limit)),
-      ...(offsiteLimits.length > 0 && { offsiteLimits }),
+      offsiteLimits: offsiteLimits.length > 0 ? offsiteLimits : undefined,
       ...this.#yields.facts(),
-      ...(this.source && { source: this.source.facts }),
-      ...(this.#hasMulticast && { multicast: { packets: grown('packets'), repairPackets: grown('repairPackets'), outpaced } }),
-      ...(session.multicast?.isUnanswered === true && { isMulticastUnanswered: true }),
-      ...(choice && { choice }),
+      source: this.source?.facts,
+      multicast: this.#hasMulticast ? { packets: grown('packets'), repairPackets: grown('repairPackets'), outpaced } : undefined,
+      isMulticastUnanswered: session.multicast?.isUnanswered || undefined,
+      choice,
       links: this.#links.facts(grown('receivedBytes') > 0 ? session.peerBytes.byName : new Map()),
     }
   }

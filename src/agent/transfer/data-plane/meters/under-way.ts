@@ -37,13 +37,13 @@ export class UnderWay {
       swarmId: session.swarmId,
       name,
       haveBytes,
-      ...(totalBytes === undefined ? {} : { totalBytes }),
+      totalBytes,
       sentBytesPerSec,
       receivedBytesPerSec,
-      ...(leftMs === undefined ? {} : { leftMs: Math.round(leftMs) }),
-      ...(priority && { priority }),
-      ...(yielding && { yielding: { to: yielding.to, bytesPerSec: Math.round(yielding.bytesPerSec) } }),
-      ...(isForImages === true && { isForImages }),
+      leftMs: leftMs === undefined ? undefined : Math.round(leftMs),
+      priority,
+      yielding: yielding && { to: yielding.to, bytesPerSec: Math.round(yielding.bytesPerSec) },
+      isForImages: isForImages || undefined,
     }
   }
 }

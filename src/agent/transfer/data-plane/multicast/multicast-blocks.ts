@@ -89,7 +89,7 @@ export class ContentBlocks {
           const rest = this.#builder.take(true)
           if (rest !== undefined) return this.#give(rest)
         }
-        return { payload: undefined, isEnd: isLast, ...(this.#builder.isEmpty ? {} : { retryMs: FLUSH_MS }) }
+        return { payload: undefined, isEnd: isLast, retryMs: this.#builder.isEmpty ? undefined : FLUSH_MS }
       }
       const { firstChunk, count } = run
       const bytes = await this.#content.readBytes(view.manifest.chunkOffset(firstChunk), view.rangeBytes(firstChunk, count))

@@ -33,7 +33,7 @@ export class DigestCheck {
   }
 
   /** Undefined for a source without a digest. */
-  static of({ name, digest }: { readonly name: string; readonly digest?: Digests | undefined }): DigestCheck | undefined {
+  static of({ name, digest }: { readonly name: string; readonly digest?: Digests }): DigestCheck | undefined {
     return digest === undefined ? undefined : new DigestCheck(name, digest)
   }
 

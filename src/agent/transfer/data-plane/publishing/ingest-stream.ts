@@ -16,25 +16,25 @@ export interface IngestStream {
   readonly mediaType: string
   readonly chunks: AsyncIterable<Uint8Array>
   /** Set if lanes download the source. `totalBytes` is then known, and `chunks` is not read. */
-  readonly download?: Download | undefined
+  readonly download?: Download
   /** A pause of the source ends a chunk, so that receivers get all bytes without waiting for the next ones. */
   readonly isUrgent?: boolean
   /** The disk space that the content takes, if it is sparse. */
-  readonly diskBytes?: number | undefined
+  readonly diskBytes?: number
   /** The parts of the source that were left out, with the reasons. */
   readonly warnings?: readonly string[]
   /** The digest that the whole content must have, or the digests of its files. */
-  readonly digest?: Digests | undefined
+  readonly digest?: Digests
   /** See `UrlInput`. */
-  readonly onVerified?: ((content: VerifiedContent) => void) | undefined
+  readonly onVerified?: (content: VerifiedContent) => void
   /** Whether the content is read for container images. */
-  readonly isForImages?: boolean | undefined
+  readonly isForImages?: boolean
   /** See `NewContent`. */
-  readonly sentFrom?: string | undefined
+  readonly sentFrom?: string
   /** Set if the bytes come from files of this machine. */
-  readonly origin?: Origin | undefined
+  readonly origin?: Origin
   /** Set for a directory whose chunks are known. Its bytes stay in its files, and `chunks` is not read. */
-  readonly known?: { readonly manifest: Manifest; readonly source: PlacedSource; readonly kept: KeptBytes | undefined } | undefined
+  readonly known?: { readonly manifest: Manifest; readonly source: PlacedSource; readonly kept: KeptBytes | undefined }
 }
 
 export interface Origin {

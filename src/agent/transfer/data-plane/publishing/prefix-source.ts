@@ -22,7 +22,7 @@ export interface PrefixReading {
   readonly openObjects: OpenObjects
   readonly http: HttpSourceOptions
   readonly former: FormerFiles | undefined
-  readonly signAgain?: SignObjects | undefined
+  readonly signAgain?: SignObjects
 }
 
 interface StreamReading extends PrefixReading {

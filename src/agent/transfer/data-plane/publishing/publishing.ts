@@ -123,12 +123,12 @@ export class Publishing {
     const { diskBytes, warnings = [] } = stream
     const ticket: Ticket = { swarmId, trackers: [this.#host.address()], name: named.name, header: headOf(stored.manifest, swarmId)! }
     if (diskBytes !== undefined) ticket.diskBytes = diskBytes
-    onBegun({ ticket, warnings, ...(begun === undefined ? {} : { version: begun }) }, session)
+    onBegun({ ticket, warnings, version: begun }, session)
     try {
       const end = await sealed
       await onSealed?.(end.contentId)
       const read = version?.()
-      return { ...end, ...(read === undefined ? {} : { version: read }) }
+      return { ...end, version: read }
     } catch (error) {
       this.#host.log('warn', `publishing ${location} failed`, { logCode: 'publishing-failed', error: asPolycastError(error).message })
       throw error

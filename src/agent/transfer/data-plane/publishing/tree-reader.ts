@@ -153,7 +153,7 @@ function listedOf({ fileBytes: _fileBytes, source: _source, files: all, ...strea
   if (cut === undefined)
     stream.marks.forEach((mark, listed) => listed < all.count && all.bytesAt(listed) > 0 && (marks[indexOf(listed)] = mark))
   const files = sent.toColumns()
-  const listed = { ...stream, files, marks, ...(cut && { cut: { ...cut, changedFiles: cut.changedFiles.map(indexOf) } }) }
+  const listed = { ...stream, files, marks, cut: cut && { ...cut, changedFiles: cut.changedFiles.map(indexOf) } }
   if (sent !== all) sent.free()
   return handOver(listed, [stream.tree.buffer, files.offsets.buffer, files.lengths.buffer, files.looks.buffer])
 }

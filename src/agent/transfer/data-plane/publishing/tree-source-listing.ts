@@ -28,7 +28,7 @@ import { closedBitsOf, targetOf } from './tree-source-links.ts'
 export interface ListOptions extends Allowing {
   /** Whether each entry records its modification time. */
   readonly hasTimes: boolean
-  readonly choice?: SourceChoice | undefined
+  readonly choice?: SourceChoice
   /** Files are not opened, and their stamps are trusted for their lengths. */
   readonly isByStamps?: boolean
   /** A directory with more files and links, or with more directories, is refused. */
@@ -37,7 +37,7 @@ export interface ListOptions extends Allowing {
   /** Counts the files that are held open. Several listings may share one counter. */
   readonly openFiles?: Int32Array
   /** Called with the new total before the listing takes more memory. A rejection ends the listing. */
-  readonly needMemory?: ((bytes: number) => Promise<void>) | undefined
+  readonly needMemory?: (bytes: number) => Promise<void>
   readonly signal: AbortSignal
 }
 

@@ -19,7 +19,7 @@ export interface FetchingHost extends NodeParts {
   readonly sessions: SwarmSessions
   readonly trees: TreeInputs
   /** Called when the fetch of a content begins. `isNeeded` says whether the content is still being fetched. */
-  readonly onFetch?: ((ticket: Ticket, isNeeded: () => boolean) => void) | undefined
+  readonly onFetch?: (ticket: Ticket, isNeeded: () => boolean) => void
 }
 
 /** The node, for the parts that are built on its transfers. */

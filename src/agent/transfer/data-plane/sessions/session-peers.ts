@@ -87,7 +87,7 @@ export class SessionPeers {
       onVerdict: (verdict) => this.#logVerdict(verdict),
       random: new Random(`tracker ${swarmId}`),
       // A limit that the operator has chosen holds for the origin of a mesh too.
-      limits: { stripes, ...(maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours && { maxFed: maxNeighbours }) },
+      limits: { stripes, maxFed: maxNeighbours !== DEFAULT_PEER_LIMITS.maxNeighbours ? maxNeighbours : undefined },
     })
     multicast?.becomeOrigin()
   }

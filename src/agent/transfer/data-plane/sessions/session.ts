@@ -48,9 +48,9 @@ export interface SessionOptions {
   /** Swarm addresses of the trackers, without this node. */
   readonly trackers: readonly string[]
   /** How long to wait for an announced multicast invitation before asking peers; 0 if none is announced. */
-  readonly multicastWaitMs?: number | undefined
+  readonly multicastWaitMs?: number
   /** The approximate number of receivers; undefined if it is unknown. */
-  readonly receivers?: number | undefined
+  readonly receivers?: number
 }
 
 interface Waiter {
@@ -165,7 +165,7 @@ export class Session implements SessionState {
         pathMs: (id) => this.peers.pathMs(id),
         unreadUntil: (id) => this.peers.unreadUntil(id),
         random: new Random(`${name} ${swarmId}`),
-        limits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, ...(isChosen && { fedNeighbours: 0 }) },
+        limits: { maxNeighbours, minRequestTimeoutMs: requestTimeoutMs, fedNeighbours: isChosen ? 0 : undefined },
       },
       stored.have.clone(),
       host.now(),

@@ -90,7 +90,7 @@ export class UploadIntake {
     }
     upload.account = account
     const runs = { missing: account.missing.ranges(), held: account.held.ranges() }
-    return { nonce: toHex(account.nonce), ...runs, ...(this.#host.options.isCompressing && { codec: 'zstd' }) }
+    return { nonce: toHex(account.nonce), ...runs, codec: this.#host.options.isCompressing ? 'zstd' : undefined }
   }
 
   /** Verifies and writes a window. It may be repeated. Errors: bad-request, upload-mismatch, content-incomplete, no-space. */

@@ -35,7 +35,7 @@ export interface DiscoverySettings {
   /** The name given to Serf agents as `-discover`; undefined if Serf agents are not looked for. */
   readonly serfName: string | undefined
   /** On a seed of a secured cluster: the port at which it admits machines. It is announced for `polycast up`. */
-  readonly joinPort?: number | undefined
+  readonly joinPort?: number
 }
 
 export interface DiscoveryOptions {

@@ -31,9 +31,9 @@ export interface SenderSettings extends SessionPlace {
   /** The rate in mode `fixed`, otherwise the highest rate; 0 if none is given. */
   readonly rateBytesPerSec: number
   /** The rate that an earlier session to about the same receivers has found. */
-  readonly knownBytesPerSec?: number | undefined
+  readonly knownBytesPerSec?: number
   /** The longest wait for all invited receivers, ms, in place of the machine's short one. */
-  readonly gatherMs?: number | undefined
+  readonly gatherMs?: number
 }
 
 export interface ReceiverSettings extends SessionPlace {

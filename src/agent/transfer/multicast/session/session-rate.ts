@@ -13,7 +13,7 @@ export function rateOf(settings: SenderSettings, now: number): SessionRate {
     return new SessionRate({ mode, initialBytesPerSec: rate, mostBytesPerSec: rate }, now)
   }
   const most = Math.min(rateBytesPerSec > 0 ? rateBytesPerSec : Infinity, linkBytesPerSec(settings.interface) ?? Infinity)
-  return new SessionRate({ mode, knownBytesPerSec, ...(most < Infinity && { mostBytesPerSec: most }) }, now)
+  return new SessionRate({ mode, knownBytesPerSec, mostBytesPerSec: most < Infinity ? most : undefined }, now)
 }
 
 /** The interface's speed; undefined if the system does not report it. */

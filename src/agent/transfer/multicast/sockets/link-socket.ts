@@ -18,7 +18,7 @@ export interface LinkSocketOptions {
   readonly ttl?: number
   readonly receiveBufferBytes?: number
   /** A port that other sockets may bind too. By default the socket has a free port of its own. */
-  readonly sharedPort?: number | undefined
+  readonly sharedPort?: number
 }
 
 /** A socket at the interface's own address. */

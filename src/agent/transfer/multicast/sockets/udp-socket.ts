@@ -50,11 +50,11 @@ export interface UdpSocketOptions {
   readonly interface: string
   readonly onPacket: PacketListener
   /** The requested size; the system may grant less. Undefined keeps the system's default. */
-  readonly receiveBufferBytes?: number | undefined
-  readonly sendBufferBytes?: number | undefined
+  readonly receiveBufferBytes?: number
+  readonly sendBufferBytes?: number
   /** By default it is read from the environment. */
-  readonly impairment?: Impairment | undefined
-  readonly bulk?: BulkOptions | undefined
+  readonly impairment?: Impairment
+  readonly bulk?: BulkOptions
   /** Called once the socket is bound, before anything is received. If it throws, opening fails with that error. */
   readonly prepare?: (socket: Socket) => void
 }

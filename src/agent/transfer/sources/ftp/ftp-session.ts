@@ -14,7 +14,7 @@ import { fail } from '../../../../system/errors.ts'
 import { onAbort, unlessAborted } from '../../../../system/waiting.ts'
 import { cancelledBy } from '../cancel.ts'
 import type { Connections } from '../connections.ts'
-import { openConnections, type HttpSourceOptions } from '../http-source.ts'
+import { openConnections, type HttpSettings } from '../http-source.ts'
 import { bareHost } from '../location.ts'
 import { toldFailure, TransientError } from '../network-failure.ts'
 import { proxyFor } from '../proxies/proxy.ts'
@@ -48,7 +48,7 @@ const ANONYMOUS = { user: 'anonymous', password: 'polycast@example.com' }
 /** Methods reject with a PolycastError, a TransientError, AddressRefusedError, or an Error that gives a reason. */
 export class FtpSession {
   readonly #location: FtpLocation
-  readonly #settings: Required<HttpSourceOptions>
+  readonly #settings: HttpSettings
   readonly #connections: Connections
   readonly #over = new AbortController()
   readonly #unlisten: () => void
@@ -61,7 +61,7 @@ export class FtpSession {
   #isListed = false
 
   /** The session holds its connections until it is closed or the signal aborts. */
-  constructor(location: FtpLocation, settings: Required<HttpSourceOptions>, signal: AbortSignal) {
+  constructor(location: FtpLocation, settings: HttpSettings, signal: AbortSignal) {
     this.#location = location
     this.#settings = settings
     this.#connections = openConnections(settings)

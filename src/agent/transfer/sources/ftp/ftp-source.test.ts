@@ -237,7 +237,8 @@ test('the data connection goes to the address of the control connection, through
 
 const hasIpv6 = Object.values(networkInterfaces()).some((addresses) => addresses?.some(({ address }) => address === '::1'))
 test('IPv6 works with EPSV and with PASV', { skip: !hasIpv6 && 'NOT RUN: this machine has no IPv6' }, async (t) => {
-  for (const replies of [{}, { EPSV: UNKNOWN }]) await assertGives((await serverFor(t, replies, { host: '::1' })).url('a.bin'))
+  for (const replies of [{}, { EPSV: UNKNOWN }] as Record<string, string>[])
+    await assertGives((await serverFor(t, replies, { host: '::1' })).url('a.bin'))
 })
 
 for (const isImplicit of [true, false]) {

@@ -17,7 +17,7 @@ import { awakeClock, type Clock } from '../../../../system/time/clock.ts'
 import { pause } from '../../../../system/waiting.ts'
 import { throwIfCancelled } from '../cancel.ts'
 import { isFixedDate } from '../fixed-dates.ts'
-import { withDefaults, type HttpSourceOptions } from '../http-source.ts'
+import { withDefaults, type HttpSettings, type HttpSourceOptions } from '../http-source.ts'
 import { DEFAULT_MEDIA_TYPE } from '../location.ts'
 import { TransientError } from '../network-failure.ts'
 import { Retrying } from '../retry-pause.ts'
@@ -52,7 +52,7 @@ export function createFtpSource(url: URL, options: HttpSourceOptions = {}, clock
 /** One fetch of one file, over as many sessions as it takes. */
 class FtpFetch {
   readonly #location: FtpLocation
-  readonly #settings: Required<HttpSourceOptions>
+  readonly #settings: HttpSettings
   readonly #clock: Timers
   readonly #signal: AbortSignal
   readonly #retrying: Retrying
@@ -68,7 +68,7 @@ class FtpFetch {
   /** The server has confirmed the end of a transfer. Only the version remains to be checked. */
   #isConfirmed = false
 
-  constructor(location: FtpLocation, settings: Required<HttpSourceOptions>, clock: Timers, options: OpenOptions) {
+  constructor(location: FtpLocation, settings: HttpSettings, clock: Timers, options: OpenOptions) {
     const { signal, offset = 0, lastBytes = NO_BYTES } = options
     this.#location = location
     this.#settings = settings

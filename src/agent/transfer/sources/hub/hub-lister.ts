@@ -18,8 +18,8 @@ export function hubLister({ http, closing, log }: ListerHost): Lister {
     async open({ url: given, headers, hub }, { choice: { rules, allowsEmpty = false } = {}, openAtOwner }) {
       if (rules !== undefined) throw fail('usage', { reason: 'The files of an hf:// source are chosen by hub.include and hub.exclude.' })
       const location = parseHubLocation(given)
-      const endpoint = process.env['HF_ENDPOINT'] ?? ''
-      const url = formatHubUrl(location, { ...(endpoint === '' ? {} : { endpoint }), ...hub }, allowsEmpty)
+      const endpoint = hub?.endpoint ?? (process.env['HF_ENDPOINT'] || undefined)
+      const url = formatHubUrl(location, { ...hub, endpoint }, allowsEmpty)
       // The order's own key is dropped: the URL has no signature, and other patterns must not share its content.
       return openAtOwner({ kind: 'url', url, headers }, hubNameOf(location))
     },

@@ -26,7 +26,7 @@ async function hubFor(t: TestContext): Promise<MockHub> {
 
 function list(hub: MockHub, url: string, access: HubAccess = {}, http: HttpSourceOptions = {}): Promise<HubListing> {
   const source = parseHubUrl(formatHubUrl(parseHubLocation(url), { ...access, endpoint: hub.endpoint }, false))
-  const headers = access.token === undefined ? {} : { authorization: `Bearer ${access.token}` }
+  const headers: Record<string, string> = access.token === undefined ? {} : { authorization: `Bearer ${access.token}` }
   const api = new HubApi(source, { retryPauseMs: 1, headers, ...http }, signal)
   return listHub(api, source).finally(() => api.close())
 }

@@ -3,6 +3,7 @@
  * its readers at their first use.
  */
 import { basename } from 'node:path'
+import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { HttpSourceOptions } from '../http-source.ts'
 import type { Lister, ListerHost, OpenObjects } from './listed-source.ts'
@@ -88,7 +89,7 @@ export function findKind(url: string): SourceKind | undefined {
 function parseS3(text: string, { headers, key, s3 }: UrlFields): UrlSource {
   const url = asWritten(text, 's3://', 'it is not s3://BUCKET/KEY: keys and endpoint are not part of the URL')
   if (Object.keys(headers).length > 0) throw fail('usage', { reason: 'Headers are not sent to S3: its requests are signed with keys.' })
-  return { kind: 'url', url, headers: {}, ...(key === undefined ? {} : { key }), ...(s3 === undefined ? {} : { s3 }) }
+  return { kind: 'url', url, headers: {}, key, s3 }
 }
 
 /** The URL stays as it was written. It is checked when the source is opened. */
@@ -98,7 +99,7 @@ function parseHub(text: string, { headers: given, hub: { token, ...hub } = {} }:
   if (/[@?]/.test(hub.endpoint ?? ''))
     throw fail('usage', { reason: 'HF_ENDPOINT cannot have a user or a query; a token belongs in HF_TOKEN.' })
   const headers = checkHeaders({ ...(token === undefined ? {} : { authorization: `Bearer ${token}` }), ...given })
-  return { kind: 'url', url, headers, ...(Object.keys(hub).length === 0 ? {} : { hub }) }
+  return { kind: 'url', url, headers, hub: unlessEmpty(hub) }
 }
 
 /** Refuses a URL with a login, and shows none of it: a secret may hold slashes, and would pass for a path. */

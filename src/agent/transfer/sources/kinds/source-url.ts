@@ -12,13 +12,13 @@ export interface UrlSource {
   readonly url: string
   readonly headers: Record<string, string>
   /** The key of the source, if the order names one. Otherwise `keyOf` derives it. */
-  readonly key?: string | undefined
+  readonly key?: string
   /** For an `s3://` URL: the order's settings for its store. */
   readonly s3?: S3Access
   /** For an `hf://` URL: the order's settings. Its token is among the headers. */
   readonly hub?: Omit<HubAccess, 'token'>
   /** A member has named the source, so it and its redirects may lead only to public addresses and to the hosts of this list. */
-  readonly memberSources?: string | undefined
+  readonly memberSources?: string
 }
 
 /** The fields that an order gives beside its URL. */
@@ -43,7 +43,7 @@ export function parseUrl(text: string, { headers: given, key }: UrlFields): UrlS
     url.password = ''
   }
   url.hash = ''
-  return { kind: 'url', url: url.href, headers, ...(key === undefined ? {} : { key }) }
+  return { kind: 'url', url: url.href, headers, key }
 }
 
 /** Errors: source-unsupported. */

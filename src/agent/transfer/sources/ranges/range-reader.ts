@@ -25,8 +25,8 @@ export interface RangeSettings {
   readonly caFile: string
   readonly proxies: ProxySettings
   readonly authorities?: readonly string[]
-  readonly tls?: SourceTls | undefined
-  readonly memberSources?: string | undefined
+  readonly tls?: SourceTls
+  readonly memberSources?: string
 }
 
 export interface RangeRequest {

@@ -6,9 +6,9 @@ import type { AnswerHead } from './answer-head.ts'
 export interface RangeVersion {
   readonly totalBytes: number
   /** A strong one. */
-  readonly etag?: string | undefined
+  readonly etag?: string
   /** A strong one, unless there is an ETag. */
-  readonly lastModified?: string | undefined
+  readonly lastModified?: string
 }
 
 /** The headers of a request for the bytes from `offset` to before `end`. */

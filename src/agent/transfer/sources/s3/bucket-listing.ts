@@ -74,7 +74,7 @@ export function parsePage(xml: string): Page | string {
       bytes: Number(size),
       etag: bareEtag(textIn(element, 'ETag') ?? ''),
       modifiedAt: Math.max(0, Date.parse(textIn(element, 'LastModified') ?? '') || 0),
-      ...(/^(?:GLACIER|DEEP_ARCHIVE)$/.test(textIn(element, 'StorageClass') ?? '') ? { isInArchiveClass: true } : {}),
+      isInArchiveClass: /^(?:GLACIER|DEEP_ARCHIVE)$/.test(textIn(element, 'StorageClass') ?? '') ? true : undefined,
     })
   }
   if (textIn(xml, 'IsTruncated') !== 'true') return { objects, token: undefined }

@@ -118,11 +118,11 @@ function placeOf(chosen: S3Choices, profile: Profile, variable: Variable): S3Acc
   const isOn = (name: string): boolean =>
     endpoint === undefined && isTrue(variable(`AWS_${name.toUpperCase()}`) ?? settings.get(`s3.${name}`) ?? settings.get(name))
   return {
-    ...(endpoint === undefined ? {} : { endpoint }),
+    endpoint,
     ...(region === undefined ? (defaultRegion === undefined ? {} : { defaultRegion }) : { region }),
-    ...(pathStyle === undefined ? {} : { pathStyle }),
-    ...(isOn('use_fips_endpoint') ? { fips: true } : {}),
-    ...(isOn('use_dualstack_endpoint') ? { dualStack: true } : {}),
+    pathStyle,
+    fips: isOn('use_fips_endpoint') ? true : undefined,
+    dualStack: isOn('use_dualstack_endpoint') ? true : undefined,
   }
 }
 
@@ -172,7 +172,7 @@ function keysOf(read: (name: string) => string | undefined, origin: string): S3C
   if (accessKeyId === undefined && secretAccessKey === undefined) return undefined
   if (accessKeyId === undefined || secretAccessKey === undefined)
     throw fail('aws-settings-unusable', { reason: `the ${accessKeyId === undefined ? 'access' : 'secret'} key is missing from ${origin}` })
-  return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }), origin }
+  return { accessKeyId, secretAccessKey, sessionToken, origin }
 }
 
 function isTrue(text: string | undefined): boolean {

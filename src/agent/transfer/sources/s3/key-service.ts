@@ -26,7 +26,13 @@ export class KeyService {
       const { accessKeyId, secretAccessKey, sessionToken, expiration } = await providerOf(request)()
       if (![accessKeyId, secretAccessKey].every((key) => typeof key === 'string' && key !== '')) throw new Error('a key is empty')
       const expiresAt = expiration?.getTime() ?? NaN
-      return { accessKeyId, secretAccessKey, origin, ...(sessionToken ? { sessionToken } : {}), ...(expiresAt > 0 ? { expiresAt } : {}) }
+      return {
+        accessKeyId,
+        secretAccessKey,
+        origin,
+        sessionToken: sessionToken || undefined,
+        expiresAt: expiresAt > 0 ? expiresAt : undefined,
+      }
     } catch (error) {
       throw fail('aws-settings-unusable', { reason: `no keys came from ${origin}: ${reasonOf(error)}` })
     }

@@ -27,7 +27,7 @@ export interface PrefixTreeOptions {
   readonly prefix: string
   /** Whether each file gets the modification time of its object. */
   readonly hasTimes: boolean
-  readonly choice?: SourceChoice | undefined
+  readonly choice?: SourceChoice
 }
 
 /** The most objects and folders below one prefix. */

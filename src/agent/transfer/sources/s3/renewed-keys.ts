@@ -14,7 +14,7 @@ interface Kept {
   keys?: S3Credentials
   /** Milliseconds since 1970. */
   renewAt: number
-  asking?: Promise<S3Credentials> | undefined
+  asking?: Promise<S3Credentials>
 }
 
 /** A process has one set of settings at a time. */

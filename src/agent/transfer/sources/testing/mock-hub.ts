@@ -262,8 +262,8 @@ export class MockHub {
         type: 'file',
         oid,
         size: bytes.length,
-        ...(large && { lfs: { oid: shown(large.sha256), size: bytes.length, pointerSize: large.pointerSize } }),
-        ...(large && this.hasXet && { xetHash: shown(large.xetHash) }),
+        lfs: large && { oid: shown(large.sha256), size: bytes.length, pointerSize: large.pointerSize },
+        xetHash: large && this.hasXet ? shown(large.xetHash) : undefined,
         path,
       })),
     ]
@@ -374,7 +374,7 @@ function infoOf(name: string, { access, commits }: Repository, sha: string, hasB
   const siblings = [...commits.get(sha)!].map(([rfilename, { bytes, oid, large }]) => ({
     rfilename,
     ...(hasBlobs && { size: bytes.length, blobId: oid }),
-    ...(hasBlobs && large && { lfs: { sha256: large.sha256, size: bytes.length, pointerSize: large.pointerSize } }),
+    lfs: hasBlobs && large ? { sha256: large.sha256, size: bytes.length, pointerSize: large.pointerSize } : undefined,
   }))
   return { id: idOf(name), sha, private: access === 'private', gated: access === 'gated' && 'manual', disabled: false, tags: [], siblings }
 }

@@ -156,7 +156,7 @@ function rangeWanted(
   const condition = request.headers['if-range']
   const isSame = condition === undefined || condition === etag || condition === lastModified?.toUTCString()
   if (!isSame && honoursIfRange) return {}
-  return { first: Number(first), ...(last === '' ? {} : { last: Math.min(Number(last), bytes.length - 1) }) }
+  return { first: Number(first), last: last === '' ? undefined : Math.min(Number(last), bytes.length - 1) }
 }
 
 function headersOf(

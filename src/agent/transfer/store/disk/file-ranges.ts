@@ -8,7 +8,7 @@ export const READ_FLAGS: number = constants.O_RDONLY | constants.O_NOFOLLOW | co
 export interface FileRange {
   readonly path: string
   /** Set while a sender holds the file open. The path may then lead elsewhere. */
-  readonly fd?: number | undefined
+  readonly fd?: number
   readonly position: number
   readonly bytes: number
 }

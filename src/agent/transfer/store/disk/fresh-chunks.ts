@@ -17,7 +17,7 @@ interface Pass {
   readonly begunAt: number
   usedAt: number
   /** The ctime of the complete data file. Unlike the mtime, no program can set it back. */
-  changedAt?: number | undefined
+  changedAt?: number
   /** The orders for which the content came have ended. */
   isServed?: true
 }

@@ -42,11 +42,11 @@ const GENTLE: readonly Class[] = ['used', 'partial', 'image base', 'former versi
 export interface Need {
   readonly bytes: number
   /** At least this many contents are to be evicted. */
-  readonly count?: number | undefined
+  readonly count?: number
   /** Partial contents that were last used before this time go first. */
   readonly expiredBefore: number
   /** The content that asks for room. It is never chosen itself. */
-  readonly for?: Evictable | undefined
+  readonly for?: Evictable
 }
 
 interface Place<Content> {

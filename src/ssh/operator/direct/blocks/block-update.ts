@@ -212,7 +212,7 @@ function blockBytesFor(bytes: number, fittingBytes: number): number {
 /** The runs from an offset on. The rest of a block that the offset cuts has to be sent. */
 function runsFrom(runs: readonly Run[], offset: number, blockBytes: number): Run[] {
   return runs.flatMap(({ from, to, block }): Run[] => {
-    if (from >= offset || to <= offset) return to <= offset ? [] : [{ from, to, ...(block !== undefined && { block }) }]
+    if (from >= offset || to <= offset) return to <= offset ? [] : [{ from, to, block }]
     if (block === undefined) return [{ from: offset, to }]
     const skipped = Math.ceil((offset - from) / blockBytes)
     const whole = from + skipped * blockBytes

@@ -32,12 +32,12 @@ export function plainKind(content: OrderContent): OrderKind {
           contentId,
           // A delivered file may be the only copy, and another order may have replaced it meanwhile.
           isGone: async () => writes.count !== writesAtFetch && (await dataPlane.content(contentId))?.state !== 'complete',
-          ...(check !== undefined && { before: () => checkFile(content, check, place.path, contentId) }),
+          before: check === undefined ? undefined : () => checkFile(content, check, place.path, contentId),
           async apply(spared) {
             const files = (await isInPlace(content.parts, content.record.id, place.path))
               ? undefined
               : await content.write(contentId, place, spared)
-            return { contentId, path: place.path, ...(files === undefined ? {} : { files }) }
+            return { contentId, path: place.path, files }
           },
           runHook: () => runHook(content, place.path, contentId),
         },

@@ -63,7 +63,7 @@ export function switchStep(
         isInUse,
       } = await (await parts.releases()).ready(place, order, fetched, isFirst)
       files = warnings === undefined ? placed : withWarnings(placed, warnings)
-      const outcome = { ...(files && { files }), ...(beforeHook && { beforeHook }), ...(onceHook && { onceHook }) }
+      const outcome = { files, beforeHook, onceHook }
       const last = onceHook ?? beforeHook
       if (last?.problem === undefined) return outcome
       const result = isInUse === true ? IN_RUNNING_RELEASE : 'the node has not switched'
@@ -82,7 +82,7 @@ export async function abandon({ parts, record }: OrderContent): Promise<void> {
 }
 
 export function outcomeOf({ error, warnings, ...switched }: Switched, files?: PlacedFiles): Outcome {
-  const outcome = { ...switched, ...(warnings && { files: withWarnings(files, warnings) }) }
+  const outcome = { ...switched, files: warnings && withWarnings(files, warnings) }
   return error === undefined ? outcome : { status: 'failed', error: serialiseError(error), ...outcome }
 }
 
@@ -92,7 +92,7 @@ function withWarnings(files: PlacedFiles | undefined, warnings: readonly string[
 
 export function releaseOrderOf({ record }: OrderContent, contentId: string, isTree: boolean): ReleaseOrder {
   const { id: deliveryId, name, placing, steps, isRepair } = record
-  return { ...steps, deliveryId, contentId, name, isTree, ...(placing && { placing }), ...(isRepair && { isRepair }) }
+  return { ...steps, deliveryId, contentId, name, isTree, placing, isRepair }
 }
 
 function samplesOf(content: OrderContent, { contentId, isTree }: ReleaseOrder, totalBytes: number): ReadSamples {

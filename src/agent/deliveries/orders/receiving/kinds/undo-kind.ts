@@ -59,6 +59,6 @@ async function goBackAlone(content: OrderContent): Promise<Fetched> {
   const { status, path, previousPath } = content.parts.ledger.inbounds.get(undoes)?.receipt ?? {}
   const switchedTo = status === 'done' && path !== previousPath ? path : undefined
   const apply = async (): Promise<Outcome> =>
-    outcomeOf(await releases.undo(place, { deliveryId, undoes, switchedTo, ...(hook && { hook }) }))
+    outcomeOf(await releases.undo(place, { deliveryId, undoes, switchedTo, hook: hook || undefined }))
   return { final: { place, apply } }
 }
