@@ -27,7 +27,10 @@ test('the executable loads every module and dependency, in workers too, and read
     .map((file) => `./${file}`)
   const others = ['../package.json', ...files.filter(isPage)]
   const manifest = await readJson<Record<string, object>>(path.join(ROOT, 'package.json'))
-  const dependencies = Object.keys({ ...manifest['dependencies'], ...manifest['optionalDependencies'] })
+  // This package has only subpaths. The modules import those that they need.
+  const dependencies = Object.keys({ ...manifest['dependencies'], ...manifest['optionalDependencies'] }).filter(
+    (name) => name !== '@exodus/bytes',
+  )
   await putFile(
     path.join(probe, 'dist/probe.js'),
     `import { createHash } from 'node:crypto'
