@@ -48,14 +48,24 @@ const COMMON = common(new Command()).options
 /** An option that this many commands have in the same words is described at the top of the page. */
 const MIN_SHARING_COMMANDS = 4
 
-/** Stands for the top of the page, in place of the name of a command. */
-const SHARED = ''
+/** These stand for the two lists at the top of the page, in place of the name of a command. */
+const SHARED = '(shared)'
+const SSH = '(ssh)'
+
+/** Most errors have this HTTP status, so only the others name theirs. */
+const USUAL_STATUS = 409
+
+/** Many log codes and hazards have these sentences in their advice. Their pages say the same once, at the top. */
+const EXPLAIN_ADVICE = /(?:For details, r|R)un polycast explain with the value of the field code\./
+const NO_CHANGE_ADVICE = /^Nothing was (?:changed there|delivered|sent)\. /
 
 async function cliPage(): Promise<string> {
   const program = await createProgram(true)
   const commands = program.commands.flatMap(withSubcommands)
   const shared = sharedOptions(commands)
-  const describedAt = new Map(shared.map((option) => [optionLine(option), SHARED]))
+  const forSsh = sshOptions(commands)
+  const isForSsh = (option: Option): boolean => forSsh.some((other) => optionLine(other) === optionLine(option))
+  const describedAt = new Map(shared.map((option) => [optionLine(option), isForSsh(option) ? SSH : SHARED]))
   return [
     '# Command line',
     NOTE,
@@ -64,7 +74,9 @@ async function cliPage(): Promise<string> {
     'Every command that talks to an agent has these options:',
     optionList(COMMON),
     'Many commands share these, and name them after "Also":',
-    optionList(shared),
+    optionList(shared.filter((option) => !isForSsh(option))),
+    'A command with "the options for ssh" has all of these:',
+    optionList(forSsh),
     ...commands.map((command) => commandText(command, describedAt)),
   ].join('\n\n')
 }
@@ -83,7 +95,14 @@ function sharedOptions(commands: readonly Command[]): Option[] {
   return options.filter((option, index) => lines.indexOf(optionLine(option)) === index && isShared(optionLine(option)))
 }
 
-/** `describedAt` has, for each line of an option, the first command that printed it. Later commands link to that one. */
+/** The options that every command with `--ssh` has, and no other command. */
+function sshOptions(commands: readonly Command[]): Option[] {
+  const has = (command: Command, option: Option): boolean => listedOptions(command).map(optionLine).includes(optionLine(option))
+  const takesSsh = (command: Command): boolean => command.options.some(({ long }) => long === '--ssh')
+  return sharedOptions(commands).filter((option) => commands.every((command) => has(command, option) === takesSsh(command)))
+}
+
+/** `describedAt` has, for each line of an option and each note, the first command that printed it. Later commands link to that one. */
 function commandText(command: Command, describedAt: Map<string, string>): string {
   const byCommand = new Map<string, Option[]>()
   for (const option of listedOptions(command)) {
@@ -100,14 +119,25 @@ function commandText(command: Command, describedAt: Map<string, string>): string
     `${sentence(command.description())}${more}`,
     ...(own === undefined ? [] : [optionList(own)]),
     ...(borrowed.length === 0 ? [] : [borrowed.join(' ')]),
-    // An indented line of the help is an example.
-    ...notesOf(command).map((note) => note.replaceAll(/^ {2}(.*)/gm, '- `$1`')),
+    ...notesOf(command).map((note) => noteText(note, nameOf(command), describedAt)),
   ].join('\n\n')
 }
 
+function noteText(note: string, name: string, describedAt: Map<string, string>): string {
+  const first = describedAt.get(note) ?? name
+  describedAt.set(note, first)
+  // An indented line of the help is an example.
+  return first === name ? note.replaceAll(/^ {2}(.*)/gm, '- `$1`') : `See the notes on ${commandLink(first)}.`
+}
+
+function commandLink(name: string): string {
+  return `[${name}](#${name.replaceAll(' ', '-')})`
+}
+
 function borrowedText(name: string, options: readonly Option[]): string {
+  if (name === SSH) return 'It has the options for ssh.'
   const names = options.map(({ long, flags }) => `\`${long ?? flags}\``)
-  return `${name === SHARED ? 'Also' : `As for [${name}](#${name.replaceAll(' ', '-')})`}: ${names.join(', ')}.`
+  return `${name === SHARED ? 'Also' : `As for ${commandLink(name)}`}: ${names.join(', ')}.`
 }
 
 function optionList(options: readonly Option[]): string {
@@ -165,7 +195,7 @@ function configurationPage(): string {
     '# Configuration of the agent',
     NOTE,
     `An option has one value, from the highest of: flags, environment variables, the configuration file (YAML), the default. \`polycast agent --print-config\` prints every option with its value and where that comes from, as a file that can be used as one.`,
-    'The heading of an option is its key in the file. Its variable is `POLYCAST_` and the key in capitals, with `_` for `-`: `POLYCAST_LOG_LEVEL`. An option without a default is empty. A running agent applies a *reloadable* option on SIGHUP, and the others at its next start.',
+    'The heading of an option is its key in the file. Its flag is `--` and the key, unless the entry names another. Its variable is `POLYCAST_` and the key in capitals, with `_` for `-`: `POLYCAST_LOG_LEVEL`. An option without a default is empty. A running agent applies a *reloadable* option on SIGHUP, and the others at its next start.',
     `Sizes are \`10GB\` (powers of 1000) or \`10GiB\`, \`10G\` (powers of 1024); rates too, or bits as \`50mbit\`; times are \`30s\`, \`5m\`, \`1h30m\`, \`7d\`, and seconds where there is no unit. The command line takes the same. In paths \`~\` is the home directory of the agent's user. An example of a file is in [the manual](../operating/cluster.md#configure-an-agent).`,
     `These variables are also read, but are not options:\n\n${variables.join('\n')}`,
     ...groups.flatMap((group) => [`## ${group}`, ...rows.filter((row) => row.group === group).map(optionText)]),
@@ -175,7 +205,10 @@ function configurationPage(): string {
 function optionText(row: OptionRow): string {
   // A kind without bounds or choices says no more than the flag's placeholder.
   const telling = factsOf(row).filter((fact) => fact !== row.kind && fact !== 'default none')
-  const facts = [`\`${flagText(row)}\``, ...telling, ...(row.isLive === true ? ['reloadable'] : [])]
+  const [flag, placeholder] = flagText(row).split(' ')
+  const hasBounds = factsOf(row)[0] !== row.kind
+  const usage = flag === `--${row.key}` ? (hasBounds ? undefined : placeholder) : flagText(row)
+  const facts = [...(usage === undefined ? [] : [`\`${usage}\``]), ...telling, ...(row.isLive === true ? ['reloadable'] : [])]
   return `### ${row.key}\n\n${row.doc}\n\n${facts.join('; ')}`
 }
 
@@ -201,15 +234,24 @@ function errorsPage(): string {
   return [
     '# Errors',
     NOTE,
-    'Every operation that fails gives one of these codes: in the JSON of the HTTP API, in the `--json` output of the command line, in receipts, and in the metric `polycast_errors_total`. Codes stay as they are; messages may be worded better. Exit codes: 1 failed, 2 usage, 3 some members failed, 4 cannot reach the agent.',
-    'Each entry has the usual message and advice; an error may word them for its own cause. The exit code is 1 unless an entry names another. After a *retryable* error the same call may succeed later; after any other it fails again.',
-    ...entries.map(([code, row]) => {
-      const exit = (row.exitCode ?? 1) === 1 ? '' : `, exit ${row.exitCode}`
-      const facts = `HTTP ${row.status}${exit}${row.isRetryable ? ', retryable' : ''}`
-      const advice = /^\{\??\w+\}$/.test(row.advice) ? [] : [row.advice]
-      return [`## ${code}`, row.message.replace(/\{\?\w+\}/g, ''), ...advice, facts].join('\n\n')
-    }),
+    'Every operation that fails gives one of these codes: in the JSON of the HTTP API, in the `--json` output of the command line, in receipts, and in the metric `polycast_errors_total`. Codes stay as they are; messages may be worded better. [The commands](cli.md) explain the exit codes.',
+    `Each entry has the usual message and advice; an error may word them for its own cause. The HTTP status is ${USUAL_STATUS} and the exit code 1, unless an entry names another. After a *retryable* error the same call may succeed later; after any other it fails again. A [hazard](hazards.md) is refused before anything changes, and \`--allow CODE\` lifts that.`,
+    ...entries.map(([code, row]) => errorText(code, row)),
   ].join('\n\n')
+}
+
+function errorText(code: string, row: ErrorRow): string {
+  // The error's advice adds the effect of `--allow` to the hazard's, and the page of hazards has that effect already.
+  const hazard = (HAZARDS as Readonly<Record<string, HazardRow>>)[code]
+  const advice = hazard?.advice.replace(NO_CHANGE_ADVICE, '') ?? row.advice
+  const facts = [
+    ...(hazard === undefined ? [] : ['[hazard](hazards.md)']),
+    ...(row.status === USUAL_STATUS ? [] : [`HTTP ${row.status}`]),
+    ...((row.exitCode ?? 1) === 1 ? [] : [`exit ${row.exitCode}`]),
+    ...(row.isRetryable ? ['retryable'] : []),
+  ]
+  const parts = [`## ${code}`, row.message.replace(/\{\?\w+\}/g, ''), /^\{\??\w+\}$/.test(advice) ? '' : advice, facts.join(', ')]
+  return parts.filter((part) => part !== '').join('\n\n')
 }
 
 function hazardsPage(): string {
@@ -233,10 +275,11 @@ function logCodesPage(): string {
   return [
     '# Log codes',
     NOTE,
-    "Every warning and error in an agent's log has one of these codes in its field `logCode`. `polycast explain CODE` prints the same entry. Codes stay as they are. A field `code` in the same line names the [error](errors.md) behind it. The level is `warn` unless an entry names another.",
+    "Every warning and error in an agent's log has one of these codes in its field `logCode`. Codes stay as they are. A field `code` in the same line names the [error](errors.md) behind it. `polycast explain CODE` explains codes of both kinds. The level is `warn` unless an entry names another.",
     ...Object.entries<LogCodeRow>(LOG_CODES).map(([code, { level, meaning, advice, page }]) => {
       const more = page === undefined ? '' : ` [More](${path.posix.relative('docs/reference', page)})`
-      return `## ${code}\n\n${meaning}${level === 'warn' ? '' : ` Its level is \`${level}\`.`}\n\n${advice}${more}`
+      const steps = advice.replace(EXPLAIN_ADVICE, "Follow the error's advice.")
+      return `## ${code}\n\n${meaning}${level === 'warn' ? '' : ` Its level is \`${level}\`.`}\n\n${steps}${more}`
     }),
   ].join('\n\n')
 }
