@@ -1,6 +1,7 @@
 /**
  * Checks that the documents lead somewhere. In Markdown pages: each relative link with its anchor, each path of the project, and each
  * name of a source file in backticks. In the code: each page of docs/ that a comment or a message names.
+ * It also limits the length of docs/.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path/posix'
@@ -16,6 +17,17 @@ const PAGE_IN_CODE = /(?<![\w./-])docs\/[\w/-]+\.md(?:#[\w-]+)?/g
 const CODE = /\.(tsx?|mjs)$/
 /** The changelog names files that are gone, and tests make up names. */
 const UNCHECKED = /^CHANGELOG\.md$|\.test\.ts$/
+
+/** The manual is the pages of docs/ outside the reference, the specifications and the decisions. */
+const LENGTH_LIMITS = [
+  {
+    name: 'The manual',
+    pages: /^docs\/(?!reference|specs|decisions).*\.md$/,
+    maxWords: 30_000,
+    advice: 'Move rare cases to the reference.',
+  },
+  { name: 'The folder docs/', pages: /^docs\/.*\.md$/, maxWords: 170_000, advice: 'Keep each fact in one place, and link to it.' },
+]
 
 export function readTexts(root: string): Texts {
   const entries = [
@@ -35,6 +47,14 @@ export function brokenLinks(texts: Texts): string[] {
     if (UNCHECKED.test(file)) return []
     const lines = file.endsWith('.md') ? brokenInPage(file, text, targets) : text.split('\n').map((line) => brokenInCode(line, targets))
     return lines.flatMap((names, index) => [...new Set(names)].map((name) => `${file}:${index + 1}: ${name} does not exist`))
+  })
+}
+
+/** @returns a line for the manual, and one for all of docs/, if it has too many words. Words count as in `wc -w`. */
+export function complaintsAboutLength(texts: Texts): string[] {
+  return LENGTH_LIMITS.flatMap(({ name, pages, maxWords, advice }) => {
+    const words = [...texts].flatMap(([file, text]) => (pages.test(file) ? (text.match(/\S+/g) ?? []) : [])).length
+    return words > maxWords ? [`${name} has ${words} words, and may have ${maxWords}. ${advice}`] : []
   })
 }
 

@@ -2,12 +2,10 @@
 import path from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import { complaintsAboutComments } from './comments.ts'
-import { brokenLinks, readTexts, type Texts } from './doc-links.ts'
+import { brokenLinks, complaintsAboutLength, readTexts } from './doc-links.ts'
 import { verdict, type Context, type PartResult } from './part.ts'
 import { checkRooms } from './rooms.ts'
 import { runInTurn } from './turns.ts'
-
-const MAX_MANUAL_WORDS = 30_000
 
 /** The compiler and the linter's type checker are written in Go. With this setting they collect garbage less often. */
 const TOOL_ENVIRONMENT = { GOGC: '300' }
@@ -47,15 +45,6 @@ export function checkComments(context: Context): PartResult {
 export function checkLinks(context: Context): PartResult {
   const texts = readTexts(context.root)
   return told([...brokenLinks(texts), ...complaintsAboutLength(texts)])
-}
-
-/** The manual is the pages of docs/ outside the reference, the specifications and the decisions. Words count as in `wc -w`. */
-function complaintsAboutLength(texts: Texts): string[] {
-  const pages = [...texts].filter(([file]) => /^docs\/(?!reference|specs|decisions).*\.md$/.test(file))
-  const words = pages.flatMap(([, text]) => text.match(/\S+/g) ?? []).length
-  return words > MAX_MANUAL_WORDS
-    ? [`The manual has ${words} words, and may have ${MAX_MANUAL_WORDS}. Move rare cases to the reference.`]
-    : []
 }
 
 function told(complaints: readonly string[]): PartResult {
