@@ -7,7 +7,7 @@
 import { setMaxListeners } from 'node:events'
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { onAbort, whenAborted } from '../../../../system/waiting.ts'
-import { asPolycastError, deserialiseError, fail, isPolycastError, serialiseError } from '../../../../system/errors.ts'
+import { asPolycastError, deserialiseError, fail, isPolycastError } from '../../../../system/errors.ts'
 import type { PolycastError } from '../../../../system/errors.ts'
 import type { Node } from '../../../cluster/node/node.ts'
 import { orCancelled } from '../content-fetcher.ts'
@@ -15,7 +15,7 @@ import { ProviderFollower } from '../provider-follower.ts'
 import type { ChangeWaiters } from './change-waiters.ts'
 import { discard, keepAsBase, keepWhole, removeParts } from './blob-cleanup.ts'
 import type { BlobCalls } from './blob-calls.ts'
-import { withoutRepository } from './blob-discretion.ts'
+import { toldFailure } from './blob-discretion.ts'
 import { LockedOut, notShown, type BlobLocks } from './blob-locks.ts'
 import type { AskParams, AskResult, BlobOffer } from './blob-messages.ts'
 import { BlobPriority } from './blob-priority.ts'
@@ -380,7 +380,7 @@ export class BlobArrival implements BlobBytes {
       // Another node, or another order on this node, may still reach the registry or be let in.
       if (!hasBrokenOff || this.#broken.push(failed) > MAX_BROKEN) this.#sources.delete(way.by)
     }
-    return { failed: serialiseError(this.#parts.locks === undefined ? failed : withoutRepository(failed)) }
+    return { failed: toldFailure(failed, this.#parts.locks) }
   }
 
   /** Releases the transfers and readings. Releases the content too, once it has no reader. */

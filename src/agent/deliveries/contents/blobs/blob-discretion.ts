@@ -1,11 +1,13 @@
 /**
  * Decides what a caller of `blob.standing` learns about a private blob (docs/specs/14-access.md §6). Only the blob's coordinators learn its
  * length, and that this node has it. Otherwise any member that knows a digest could list the machines that run the image.
+ * For the same reason, the failure of a reading is passed on without the repository's name.
  */
 import { remember } from '../../../../core/lib/remember.ts'
-import { PolycastError } from '../../../../system/errors.ts'
+import { PolycastError, serialiseError, type ErrorBody } from '../../../../system/errors.ts'
 import { isVersionName } from '../digest.ts'
 import type { Coordinators } from '../read-once/coordinators.ts'
+import type { BlobLocks } from './blob-locks.ts'
 import { UNTOLD_BYTES, type BlobStatus } from './blob-messages.ts'
 
 /** The member that makes a call. `limits` is set for a limited member. */
@@ -42,10 +44,14 @@ export class BlobDiscretion {
   }
 }
 
-/** A reader's failure as other members of a secured cluster are told it. The path of its URL would name the repository, so it is cut. */
-export function withoutRepository(error: PolycastError): PolycastError {
+/**
+ * A reader's failure as other members are told it. In a secured cluster, which has `locks`, the path of its URL is cut, because it would
+ * name the repository.
+ */
+export function toldFailure(error: PolycastError, locks: BlobLocks | undefined): ErrorBody {
+  if (locks === undefined) return serialiseError(error)
   const params = Object.entries(error.params).map(([name, value]) => {
     return [name, typeof value === 'string' ? value.replaceAll(/(?<=\bhttps?:\/\/[^\s/]+\/)\S+/g, '…') : value] as const
   })
-  return new PolycastError(error.code, Object.fromEntries(params))
+  return serialiseError(new PolycastError(error.code, Object.fromEntries(params)))
 }

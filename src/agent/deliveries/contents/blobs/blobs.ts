@@ -6,14 +6,14 @@
  */
 import { limitFor } from '../../../../core/lib/priority.ts'
 import type { DataPlane } from '../../../transfer/data-plane/data-plane.ts'
-import { fail, serialiseError } from '../../../../system/errors.ts'
+import { fail } from '../../../../system/errors.ts'
 import { ChangeWaiters } from './change-waiters.ts'
 import { BlobArrival } from './blob-arrival.ts'
 import type { ArrivalParts } from './blob-arrival.ts'
 import { BlobCalls } from './blob-calls.ts'
 import { BlobCoordinator } from './blob-coordinator.ts'
 import { BlobDifferences, type BlobHere } from './differences/blob-differences.ts'
-import { BlobDiscretion, withoutRepository, type StatusCaller } from './blob-discretion.ts'
+import { BlobDiscretion, toldFailure, type StatusCaller } from './blob-discretion.ts'
 import { BlobLocks } from './blob-locks.ts'
 import { BLOB_DIFFERENCE, BLOB_STANDING, joinOlder } from './blob-messages.ts'
 import type { BlobStatus, StatusParams } from './blob-messages.ts'
@@ -232,7 +232,7 @@ export class Blobs implements BlobSupply {
       return { state: 'whole', contentId, totalBytes, ticket: await locks?.lock(digest, publisher.ticket({ swarmId: contentId, name })) }
     }
     const failure = readings.failureOf(digest)
-    if (failure !== undefined) return { state: 'failed', error: serialiseError(locks === undefined ? failure : withoutRepository(failure)) }
+    if (failure !== undefined) return { state: 'failed', error: toldFailure(failure, locks) }
     return { state: this.#arrivals.has(digest) ? 'wanted' : 'none' }
   }
 }
