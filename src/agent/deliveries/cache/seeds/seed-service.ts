@@ -42,6 +42,15 @@ interface Parts extends Pick<Node, 'calls' | 'clock' | 'isSecured'> {
   readonly naming: FileNaming
 }
 
+interface Admission {
+  /** Default: GET. */
+  readonly method?: string
+  /** As in `Indexes.requireLink`. Default: never. */
+  readonly mayGiveUp?: () => Promise<boolean>
+  /** Also admits an upstream that is not in `cache-via-seeds`. */
+  readonly takesAnyUpstream?: boolean
+}
+
 export class SeedService {
   readonly #parts: Parts
   readonly #bodies: OpenBodies
@@ -91,7 +100,7 @@ export class SeedService {
     let hasGivenUp = false
     const mayGiveUp = async (): Promise<boolean> => (hasGivenUp = isAllowed)
     try {
-      const { target, headers, left } = await this.#admit(request, method, mayGiveUp)
+      const { target, headers, left } = await this.#admit(request, { method, mayGiveUp })
       const body = base64 === undefined ? undefined : Buffer.from(base64, 'base64')
       const got = await client.ask(target, { method, headers, body, endsAtHubFile, followsAll, mayGiveUp }, left)
       const release = client.hold()
@@ -117,7 +126,7 @@ export class SeedService {
     if (!isSecured) return files.fetch(await this.#admit(request), file)
     // With the member's `version` the digest would go unchecked.
     if (!isVersionName(digest)) return files.fetch(await this.#admit(request), { digest, totalBytes })
-    const asking = await this.#admit(request, 'GET', undefined, true)
+    const asking = await this.#admit(request, { takesAnyUpstream: true })
     // Members that come together wait for the first, so that the upstream is asked only once.
     await this.#fetches.run(`${digest} ${request.url}`, async () => {
       if (!(await files.isAtSeeds(asking, file))) await files.fetch(asking, await this.#nameAgain(asking, digest))
@@ -136,9 +145,10 @@ export class SeedService {
   }
 
   /** Errors: bad-request, cache-refused, and those of `Indexes.requireLink`. */
-  async #admit(request: RelayedRequest, method = 'GET', mayGiveUp = () => Promise.resolve(false), takesAny = false): Promise<Asking> {
+  async #admit(request: RelayedRequest, admission: Admission = {}): Promise<Asking> {
+    const { method = 'GET', mayGiveUp = () => Promise.resolve(false), takesAnyUpstream = false } = admission
     const { calls, upstreams, budget, indexes } = this.#parts
-    const upstream = upstreams.find(({ url, isViaSeeds }) => (takesAny || isViaSeeds === true) && url.href === request.upstream)
+    const upstream = upstreams.find(({ url, isViaSeeds }) => (takesAnyUpstream || isViaSeeds === true) && url.href === request.upstream)
     if (upstream === undefined || !calls.self.isSeed)
       throw fail('bad-request', { reason: 'this node is not a seed with the same URL in its options cache and cache-via-seeds' })
     const target = targetOf(request, upstream, method)
