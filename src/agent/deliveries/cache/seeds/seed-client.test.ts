@@ -46,7 +46,7 @@ test('no seed hears of a request with a credential in a header or in its URL', a
   assert.equal(fetches(), 0)
 })
 
-test('a member does not wait long for a seed that does not begin, and then not again', async (t) => {
+test('a member does not wait long for a seed that does not begin, and asks again only after a minute', async (t) => {
   const { clock, server, seed, fetches, get } = await bedOf(t)
   seed.supply.isWaiting = true
   const first = get()
@@ -56,6 +56,11 @@ test('a member does not wait long for a seed that does not begin, and then not a
   server.on('/g', serve({ bytes: LARGE, etag: '"2"', writeBytes: 65_536 }))
   await get('/u/g')
   assert.equal(fetches(), 1)
+  seed.supply.isWaiting = false
+  clock.advance(60_000)
+  server.on('/h', serve({ bytes: LARGE, etag: '"3"', writeBytes: 65_536 }))
+  await get('/u/h')
+  assert.equal(fetches(), 2)
 })
 
 test('a member cannot have a seed keep a file under the name or the digest of another', async (t) => {

@@ -30,8 +30,8 @@ type Parts = Pick<Node, 'calls' | 'clock' | 'log' | 'isSecured'>
 export class SeedClient {
   readonly #calls: Calls
   readonly #parts: Parts
-  /** The end of `SKIP_MS`, by the upstream's name. */
-  readonly #skippedUntil = new Map<string, number>()
+  /** The names of the upstreams for which no seed is asked at present. */
+  readonly #skipped = new Set<string>()
 
   constructor(parts: Parts) {
     this.#calls = parts.calls
@@ -72,15 +72,14 @@ export class SeedClient {
   async tryFetch({ target, headers, left }: Asking, file: NamedFile): Promise<void> {
     const { calls, clock, log } = this.#parts
     const { name: upstream } = target.upstream
-    if (clock.now() < (this.#skippedUntil.get(upstream) ?? 0)) return
+    if (this.#skipped.has(upstream)) return
     const params = { ...relayed(target, forSeeds(headers)), file: nameOf(file) }
     const over = new AbortController()
     const options = { timeoutMs: TIMEOUT_MS, signal: over.signal, needsSeedRole: true }
     const ask = async (name: string): Promise<null> => (name === calls.selfName ? null : calls.call({ name }, CACHE_FETCH, params, options))
     try {
       const asking = askSeeds(calls, params.index ?? params.url, ask, (reason) => failure(target.url, reason))
-      if ((await within(clock, BEGIN_MS, asking, left)) === undefined && !left.aborted)
-        this.#skippedUntil.set(upstream, clock.now() + SKIP_MS)
+      if ((await within(clock, BEGIN_MS, asking, left)) === undefined && !left.aborted) this.#skip(upstream)
     } catch (error) {
       log.debug({ upstream, reason: asPolycastError(error).message }, 'no seed reads a large file for this node')
     } finally {
@@ -98,6 +97,13 @@ export class SeedClient {
   ): AsyncGenerator<Uint8Array, void> {
     const { seed, result } = await this.#call(CACHE_READ, { ...relayed(target, headers), file: nameOf(file), from, to }, signal)
     yield* this.#body(seed, result, target.url, signal)
+  }
+
+  /** A timer ends the pause, because setting the machine's clock does not move a timer. */
+  #skip(upstream: string): void {
+    if (this.#skipped.has(upstream)) return
+    this.#skipped.add(upstream)
+    this.#parts.clock.schedule(SKIP_MS, () => this.#skipped.delete(upstream))
   }
 
   async *#body(name: string, first: BodyPart, url: URL, signal: AbortSignal): AsyncGenerator<Uint8Array, void> {
