@@ -2,12 +2,23 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import test from 'node:test'
+import test, { type TestContext } from 'node:test'
+import { Context } from '../client/context.ts'
+import { get, type GetOptions } from './get.ts'
 
 const { TestApi } = await import('../../agent/api/http/testing/test-api.ts')
 const { fail } = await import('../../system/errors.ts')
 const { URL_A } = await import('../../agent/deliveries/orders/testing/test-bed.ts')
 const { run } = await import('../testing/test-cli.ts')
+
+/** Runs a get that must succeed, and returns its output. It runs in this process, because a process of its own costs 0.3 s of CPU. */
+async function getHere(t: TestContext, api: { port: number }, source: string, options: GetOptions): Promise<string> {
+  using context = await Context.open({ api: `http://127.0.0.1:${api.port}` })
+  const printed = { print: '', note: '' }
+  for (const name of ['print', 'note'] as const) t.mock.method(context, name, (text: string) => void (printed[name] += text))
+  assert.equal(await get(context, source, options), 0, printed.note)
+  return printed.print
+}
 
 test('a content that the agent loses before the command has read it is fetched again', async (t) => {
   const api = await TestApi.open(t, ['n1', 'seed1'])
@@ -20,8 +31,7 @@ test('a content that the agent loses before the command has read it is fetched a
     return read(...args)
   })
   const output = join(api.bed.directory, 'out.bin')
-  const { code, stderr } = await run(api, 'get', URL_A, '-o', output)
-  assert.equal(code, 0, stderr)
+  await getHere(t, api, URL_A, { output })
   assert.deepEqual([await readFile(output), api.bed.of('n1').gets().length], [bytes, 2])
 })
 
@@ -29,7 +39,7 @@ test('an empty answer replaces the bytes of a file only if that is allowed', asy
   const api = await TestApi.open(t, ['n1', 'seed1'])
   api.bed.cluster.source(URL_A, Buffer.alloc(0))
   const output = join(api.bed.directory, 'list.txt')
-  assert.equal((await run(api, 'get', URL_A, '-o', output)).code, 0)
+  await getHere(t, api, URL_A, { output })
   await writeFile(output, 'rows')
   assert.match((await run(api, 'get', URL_A, '-o', output)).stderr, /--allow source-empty/)
   assert.equal(await readFile(output, 'utf8'), 'rows')
@@ -41,16 +51,17 @@ test('a file from a source with credentials is private, unless --mode says other
   const api = await TestApi.open(t, ['n1', 'seed1'])
   api.bed.cluster.source(URL_A, Buffer.from('key'))
   const output = join(api.bed.directory, 'tls.key')
-  const modeAfter = async (...flags: string[]): Promise<number> => {
-    const { code, stderr } = await run(api, 'get', URL_A, '-o', output, '--header', 'Authorization: Bearer example', ...flags)
-    assert.equal(code, 0, stderr)
-    return (await stat(output)).mode & 0o777
-  }
-  assert.deepEqual([await modeAfter(), await modeAfter('--mode', '0644'), await modeAfter()], [0o600, 0o644, 0o600])
-  const kept = await run(api, 'get', URL_A, '--header', 'Authorization: Bearer example')
-  const [, id] = /write it to a file with: polycast get (\w+) -o FILE/.exec(kept.stdout)!
-  assert.equal((await run(api, 'get', id!, '-o', `${output}.copy`)).code, 0)
-  assert.equal((await stat(`${output}.copy`)).mode & 0o777, 0o600)
+  const header = ['Authorization: Bearer example']
+  const modeOf = async (path: string): Promise<number> => (await stat(path)).mode & 0o777
+  await getHere(t, api, URL_A, { output, header })
+  assert.equal(await modeOf(output), 0o600)
+  const { code, stderr } = await run(api, 'get', URL_A, '-o', output, '--header', ...header, '--mode', '0644')
+  assert.deepEqual([code, await modeOf(output)], [0, 0o644], stderr)
+  await getHere(t, api, URL_A, { output, header })
+  assert.equal(await modeOf(output), 0o600)
+  const [, id] = /write it to a file with: polycast get (\w+) -o FILE/.exec(await getHere(t, api, URL_A, { header }))!
+  await getHere(t, api, id!, { output: `${output}.copy` })
+  assert.equal(await modeOf(`${output}.copy`), 0o600)
 })
 
 test('--overwrite without an output is refused', async (t) => {
