@@ -37,6 +37,16 @@ test('staging leaves current alone; the switch sets a relative link and tells th
   assert.deepEqual(bed.calls, [{ deliveryId: 'v2', action: 'deliver', isRelease: true, dest: bed.at(), path, previousPath, contentId }])
 })
 
+test('a member switches to a release even if it has switched to an older one with the same id, and can undo it', async (context) => {
+  const bed = await bedWith(context, 'v1')
+  const again = { deliveryId: 'v1' }
+  await bed.releases.forget(bed.place, bed.order('v2', again), false)
+  await bed.deliver('v2', again)
+  assert.deepEqual([bed.current, callsOf(bed)], ['v2', ['deliver v2']])
+  await bed.undo('v1')
+  assert.equal(bed.current, 'v1')
+})
+
 test('a single file lies in its folder under its plain name, and the folders can be entered whatever the umask', async (context) => {
   const bed = await bedWith(context)
   const umask = process.umask(0o077)

@@ -49,6 +49,15 @@ test('the sender refuses to remove its own source, or the files that were exclud
   assert.equal(await outcomeAt('n1', { dest: 'own/build', placing: { delete: true }, exclude, dryRun: true }), 'done')
 })
 
+test('the sender refuses to write into its own source, unless the destination is excluded from it', async (t) => {
+  const { bed, outcomeAt } = await withDirectory(t)
+  const refusal = /^dest-not-writable.*would write into its own source/
+  for (const dryRun of [false, true]) assert.match(await outcomeAt('n1', { dest: 'own/build/copy', dryRun }), refusal)
+  assert.match(await outcomeAt('n1', { dest: 'own/build', release: true }), refusal)
+  assert.equal(bed.node('n1').outputs, 0)
+  assert.equal(await outcomeAt('n1', { dest: 'own/build/copy', exclude: ['/copy'], dryRun: true }), 'done')
+})
+
 test('the sender delivers to itself if the rules spare its source, or exclude nothing from it', async (t) => {
   const { bed, outcomeAt } = await withDirectory(t)
   await writeFile(join(bed.directory, 'n1/files/own/build/config'), 'v1')
