@@ -220,6 +220,10 @@ test('keys are read from files and standard input, and are never echoed', async 
   two.child.stdin?.end(`${made}\n${made}\n`)
   const refused = await two.result
   assert.match(refused.stderr, /holds 2 keys/)
+  await writeFile(`${file}.json`, `[${made}]`)
+  const broken = await run(api, 'keys', 'install', `${file}.json`)
+  assert.match(broken.stderr, /key\.json begins with \[ but is not valid JSON/)
+  assert.ok(!broken.stderr.includes(made.slice(0, 8)))
   for (const result of [installed, await piped.result, mistaken, refused])
     assert.ok(!(result.stdout + result.stderr).includes(made), result.stderr + result.stdout)
 

@@ -82,23 +82,27 @@ async function readKey(file: string | undefined): Promise<string> {
     throw await failure('usage', { reason: `The key cannot be read, because ${(error as Error).message}.` })
   })
   const keys = keysOf(text)
+  const place = isInput ? 'Standard input' : `The file ${file}`
+  if (keys === undefined)
+    throw await failure('usage', { reason: `${place} begins with [ but is not valid JSON: write the key as ["KEY"], or alone on a line.` })
   const [key] = keys
   if (key === undefined || keys.length > 1) {
     throw await failure('usage', {
-      reason: `${isInput ? 'Standard input' : 'The file'} holds ${keys.length} keys, and exactly one is wanted: name one that the members have by its fingerprint, which polycast keys list shows.`,
+      reason: `${place} holds ${keys.length} keys, and exactly one is wanted: name one that the members have by its fingerprint, which polycast keys list shows.`,
     })
   }
   return key
 }
 
-function keysOf(text: string): string[] {
+/** Undefined for invalid JSON. */
+function keysOf(text: string): string[] | undefined {
   if (text.trimStart().startsWith('[')) {
     try {
       const list: unknown = JSON.parse(text)
       return Array.isArray(list) ? list.filter((item) => typeof item === 'string') : []
     } catch {
-      // Invalid JSON is reported as 0 keys.
-      return []
+      // The parser's message is left out, because it may quote a key.
+      return undefined
     }
   }
   return text

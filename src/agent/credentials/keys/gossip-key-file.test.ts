@@ -29,14 +29,15 @@ test("keys are read from lines and from Serf's file, and written as the latter f
 for (const [what, text, reason] of [
   ['nothing', '\n', /holds no keys.*polycast keygen/],
   ['a key of another length', 'c2hvcnQ=', /key 1 has 5 bytes/],
-  ['broken JSON', '["a', /holds no keys/],
+  ['broken JSON', '[c2hvcnQ=]', /is not valid JSON/],
+  ['a number among its keys', '["c2hvcnQ=", 7]', /item 2 of its JSON array is not a string/],
   ['too many keys', Array.from({ length: 17 }, () => FIRST).join('\n'), /17 keys, and 16/],
 ] as const) {
-  test(`a file with ${what} is refused, and no key is told`, (t) => {
+  test(`a file with ${what} is refused by its name, and no key is told`, (t) => {
     const path = fileWith(t, text)
     assert.throws(
       () => readKeyFile(path),
-      (error) => isPolycastError(error) && reason.test(error.message) && !error.message.includes('c2hvcnQ'),
+      (error) => isPolycastError(error) && reason.test(error.message) && error.message.includes(path) && !error.message.includes('c2hvcnQ'),
     )
   })
 }

@@ -19,8 +19,8 @@ export function readKeyFile(path: string): Uint8Array[] {
   } catch (error) {
     throw problem(explainError(error))
   }
-  const keys = textsOf(text)?.map((line) => new Uint8Array(Buffer.from(line, 'base64')))
-  if (keys === undefined || keys.length === 0) throw problem('it holds no keys; make one with: polycast keygen')
+  const keys = textsOf(text, problem).map((line) => new Uint8Array(Buffer.from(line, 'base64')))
+  if (keys.length === 0) throw problem('it holds no keys; make one with: polycast keygen')
   if (keys.length > MAX_KEYS) throw problem(`it holds ${keys.length} keys, and ${MAX_KEYS} are the most`)
   // The error does not quote the key: this file's contents are secret even if they are wrong.
   const wrong = keys.findIndex((key) => !isKey(key))
@@ -34,13 +34,15 @@ export function writeKeyFile(path: string, keys: readonly Uint8Array[]): void {
   writeAsideSync(path, `${JSON.stringify(list, undefined, 2)}\n`, 0o600)
 }
 
-function textsOf(text: string): string[] | undefined {
+function textsOf(text: string, problem: (reason: string) => Error): string[] {
   if (!text.trimStart().startsWith('[')) return text.split(/\s+/).filter((line) => line !== '')
+  let list: unknown[]
   try {
-    const list: unknown = JSON.parse(text)
-    return Array.isArray(list) && list.every((item) => typeof item === 'string') ? list : undefined
+    list = JSON.parse(text) as unknown[]
   } catch {
-    // Not JSON after all. The caller reports the error.
-    return undefined
+    // The parser's message is left out, because it may quote a key.
+    throw problem('it begins with [ but is not valid JSON; write the keys as ["KEY", "KEY"], or one per line')
   }
+  if (list.every((item) => typeof item === 'string')) return list
+  throw problem(`item ${list.findIndex((item) => typeof item !== 'string') + 1} of its JSON array is not a string`)
 }
