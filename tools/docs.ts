@@ -226,6 +226,14 @@ function dataDirectoryPage(): string {
     "A secret file holds a key or a token. Only the agent's user can read `trust/`. [Backups](../operating/cluster.md#back-up) hold secrets too.",
     '`ID`, `DEST` and `CHAIN` stand for hexadecimal names, and `…` for any text. A file is replaced by way of a temporary one, whose name has a further suffix.',
     [...head, ...rows].join('\n'),
+    '## Data that is not migrated',
+    '[Migrations](compatibility.md#versions-of-the-data-directory) leave these as they are, and every released form is read:',
+    [
+      "- Files elsewhere: release histories, temporary files at destinations, hard links to the store's files, and the record of the engines' setup.",
+      '- Records that peers also send: orders, archived releases, tokens and names.',
+      '- Files that are read before migrations run: the store and `gossip/tags`.',
+      '- Files whose missing facts cannot be recovered: `catalog` (ranks, paths), `placed/` (checksums), `trust/names` and `gossip/retired`.',
+    ].join('\n'),
   ].join('\n\n')
 }
 

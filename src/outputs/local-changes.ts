@@ -1,7 +1,7 @@
 /**
  * Tells whether the machine has changed an entry since its delivery. Size and mtime usually show that, but an edit may keep both, as in an
  * encrypted container. Such an edit changes the ctime, and so do chmod, chown and a new hard link. So a file with another ctime is read,
- * and compared with its recorded checksum. Version 0.2 recorded no checksums, so its files are judged by size and mtime, as it did itself.
+ * and compared with its recorded checksum. A file whose record has no checksum is judged by size and mtime.
  */
 import * as fs from 'node:fs'
 import { findDelivered, matchesStamp, type Delivered, type DeliveredEntry } from './delivered.ts'

@@ -1,4 +1,4 @@
-/** A checksum in the field `sum` of a small object that is stored as JSON. Earlier versions ignore the field, and write none. */
+/** A checksum in the field `sum` of a small object that is stored as JSON. */
 import { hashText } from '../lib/text-hash.ts'
 
 /** Adds a 32-bit hash of the other fields. `further` is the checksum of other bytes that it is to cover. */

@@ -1,8 +1,8 @@
 /**
- * Checksums for small files whose format has no room for one, because people or earlier versions read them. The file `NAME.sum` beside
+ * Checksums for small files whose format has no room for one, because people or other programs read them. The file `NAME.sum` beside
  * such a file holds its inode number, size and time of modification, and its CRC-32.
  *
- * A checksum counts only while the first three still fit. So a file may be edited or replaced by hand, or by an earlier version, and only
+ * A checksum counts only while the first three still fit. So a file may be edited or replaced by hand or by a program, and only
  * bytes that have changed without a write are reported.
  */
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'

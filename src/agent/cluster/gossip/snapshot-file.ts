@@ -126,7 +126,7 @@ function withSums(lines: readonly string[]): string {
   return `${text}${SUMS}${text.split('\n').slice(0, -1).map(sumOf).join(' ')}\n`
 }
 
-/** The lines after the last list of checksums count as sound. Serf or an earlier version has written them, or a crash has cut the list. */
+/** The lines after the last list of checksums count as sound. Serf writes no such lists, and a crash may cut one. */
 function soundLines(lines: readonly string[]): string[] {
   const sums = new Set(lines.flatMap((line) => (line.startsWith(SUMS) ? line.split(' ') : [])))
   const last = lines.findLastIndex((line) => line.startsWith(SUMS))

@@ -23,8 +23,8 @@ export interface ClusterState {
   readonly revocations: readonly string[]
   /** Base64, the primary one first. */
   readonly gossipKeys: readonly string[]
-  /** The machines that have ever had an authority's key. A state that an early release has signed lacks this. */
-  readonly keyHolders?: readonly string[]
+  /** The machines that have ever had an authority's key. */
+  readonly keyHolders: readonly string[]
 }
 
 export interface SignedState {
@@ -86,7 +86,7 @@ export function openState({ state, signature }: SignedState, authorities: readon
 export async function adoptState(files: TrustFiles, state: ClusterState): Promise<boolean> {
   const before = await readState(files)
   const hasAdded = await addRevocations(files, state.revocations)
-  await noteKeyHolders(files, state.keyHolders ?? [])
+  await noteKeyHolders(files, state.keyHolders)
   if (state.changedAt <= before.changedAt) return hasAdded
   await files.write('authorities.pem', state.authorities.join(''))
   // A seed that has lost its file tells no keys, and a member could not start without any.

@@ -23,14 +23,14 @@ export interface MadeToken {
   readonly memberLimits?: MemberLimits
   /** Its machine gets only the limits and tags above, and keeps none that its name had. */
   readonly resetsRights?: boolean
-  /** The hash of the authority that it depends on. Tokens of earlier versions lack it. */
+  /** The hash of the authority that it depends on. A replicated token may lack it, and then its age decides. */
   readonly authority?: string
   /** Ms since 1970. */
   readonly createdAt: number
   readonly expiresAt: number
   /** For an access token: the serial number of its certificate. */
   readonly serial?: string
-  /** For an access token: the limits in its certificate. Tokens of earlier versions may have limits that are not recorded here. */
+  /** For an access token: the limits in its certificate. The certificate decides, because a replicated token may lack them. */
   readonly limits?: TokenLimits
 }
 

@@ -57,7 +57,7 @@ export class TrustFiles {
     for (const name of CHECKED) await this.read(name)
   }
 
-  /** Gives a checksum to the files that an earlier version or a person has written. Errors: also trust-damaged. */
+  /** Gives a checksum to the files that lack one, as after an edit by hand. Errors: also trust-damaged. */
   async noteAll(): Promise<void> {
     for (const name of CHECKED) if ((await this.read(name)) !== '') await this.#note(name)
   }

@@ -126,7 +126,7 @@ export const sendOrder = z.strictObject({
   source: text.min(1).max(8192).describe("an absolute path of the agent's machine, a URL, a content id, or name:NAME"),
   selector: terms.selector.min(1),
   dest: optional(terms.dest.min(1)),
-  createDirectories: optional(terms.createDirectories.unwrap()),
+  createDirectories: optional(terms.createDirectories),
   timeoutMs: optional(timeoutMs),
   rateBytesPerSec: optional(rateBytesPerSec),
   priority: terms.priority,

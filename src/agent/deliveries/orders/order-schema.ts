@@ -68,7 +68,7 @@ export const orderTerms = z.object({
   name: z.string().max(8192).describe('the name of the content; by default its base name'),
   selector: z.string().max(MAX_SELECTOR_CHARACTERS).describe('all, or tags and names: role=web,zone=eu'),
   dest: z.string().max(4096).describe('path below a root that the receivers allow; the name of the content by default'),
-  createDirectories: z.boolean().describe('create directories of the destination that are missing').default(false),
+  createDirectories: z.boolean().describe('create directories of the destination that are missing'),
   timeoutMs: time.describe('0 is no limit; by default the option delivery-timeout'),
   /** The limit on each machine's sending rate; absent for no limit. */
   rateBytesPerSec: z.optional(time.positive()),

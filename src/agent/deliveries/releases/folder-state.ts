@@ -103,8 +103,8 @@ export async function noteAltered(workspace: Workspace, folder: Folder): Promise
 
 /**
  * Whether a folder lacks only files that it lacked already when it was last in use. An undo may return to it if nobody has the content any
- * more. Earlier versions did not count those files, so a folder of theirs passes if it has any file: its program may have removed the
- * others. Links that lead nowhere pass only if it is unknown whether hooks have made them.
+ * more. If the history has no count of its files, it passes with any file, because its program may have removed the others.
+ * Links that lead nowhere pass only if it is unknown whether hooks have made them.
  */
 export function isAsItRan({ files, missingWhenLeft, alteredByHooks }: Folder, state: FolderState): boolean {
   const { total, missing, dangling } = state

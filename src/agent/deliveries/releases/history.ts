@@ -16,13 +16,13 @@ export interface Folder {
   readonly form: string
   /** False while it is written for the first time, and from the moment that its removal begins. */
   isWhole: boolean
-  /** The number of its files and links. Versions before 0.4.0 did not note it. */
+  /** The number of its files and links, if the history at the destination has it. */
   files?: number
   /** How many of them were missing when the node last switched away from it. Its hooks or its program have removed those. */
   missingWhenLeft?: number
   /**
    * The paths that its hooks have left without their executable bit, or as a link that leads nowhere. These are no damage. Undefined if
-   * they are unknown: an earlier version has made the folder, or they are too many.
+   * they are unknown: they were not noted, or are too many.
    */
   alteredByHooks?: string[]
   /** It has been in use, and a later run of its hook `before` has failed or was cut off. An undo has to run that hook again. */

@@ -151,8 +151,8 @@ export function contentPath(folder: string, { isTree, name }: Pick<ReleaseOrder,
 }
 
 /**
- * The folder that the history has for an order's content, in the form that the order asks for. An undo takes any form, because the orders
- * of version 0.2 do not tell theirs. Only an undo takes the folder of another login, since this one could not repair it.
+ * The folder that the history has for an order's content, in the form that the order asks for. An undo takes any form, because an archived
+ * order may lack its own. Only an undo takes the folder of another login, since this one could not repair it.
  */
 export function folderFor({ history, othersFolders }: Workspace, order: ReleaseOrder): Folder | undefined {
   const form = formOf(order)

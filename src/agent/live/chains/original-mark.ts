@@ -11,7 +11,7 @@ import { dirname } from 'node:path'
 import { writeAside } from '../../../system/files/write-aside.ts'
 import { errnoOf, fromErrno } from '../../../system/errno.ts'
 
-/** False without a mark, as in the directory of an older version. Errors: data-dir-unusable. */
+/** False without a mark. Errors: data-dir-unusable. */
 export async function isCopied(path: string): Promise<boolean> {
   try {
     return (await readFile(path, 'utf8')) !== identityOf(await stat(path, { bigint: true }))

@@ -1,5 +1,6 @@
 /**
  * Brings the data directory of an earlier release to the form that this one reads (docs/reference/compatibility.md).
+ * docs/reference/data-directory.md lists the data that no step reaches.
  *
  * The file `migrated` holds the number of the last step that is done. A crash may come before that is written, and a backup leaves the
  * file out. So every step keeps to three rules:

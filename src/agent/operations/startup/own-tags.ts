@@ -148,7 +148,7 @@ export class OwnTags {
   #announced(changes: ReadonlyMap<string, Change>, configured: Tags = this.#configured): Tags {
     if (this.#options.limitedAs !== undefined) return this.#fixed
     const { [SEED_KEY]: appointed, ...tags } = { ...merge(storedForm(configured, isSeedBy(configured)), changes), ...this.#fixed }
-    // An earlier version has stored the mark itself if a command set it.
+    // A stored change may hold the mark itself in place of `SEED_KEY`. The file is read before the migrations run.
     const isSeed = this.#hasSeedRole ?? (appointed !== undefined || isSeedBy(tags))
     return withSeedMark(configured['seed'] === 'yes' ? { ...tags, seed: 'yes' } : tags, isSeed)
   }
@@ -203,7 +203,7 @@ export class OwnTags {
   /** The changes whose tags have the same configured value as when they were made. */
   #lastingBeside(tags: Tags): Map<string, Change> {
     const base = storedForm(tags, isSeedBy(tags))
-    // An earlier version has counted a seed's mark among the configured tags.
+    // A stored change may name a seed's mark as the configured value.
     const isLasting = (key: string, was: string | null): boolean => (base[key] ?? null) === was || (was !== null && tags[key] === was)
     return new Map([...this.#changes].filter(([key, { configured }]) => isLasting(key, configured)))
   }

@@ -2,8 +2,7 @@
  * The mark of a machine that `polycast leave` has retired. Its agent still starts, as a service does at a boot, but stays out of the
  * cluster until `polycast up` or `polycast join` brings it back. The mark holds the id of the boot in which the machine left.
  *
- * A word after the id allows a secured machine to return by its seeds. A mark without it may be from version 0.4.0, whose `leave` promised
- * that such a machine stays away.
+ * A word after the id allows a secured machine to return by its seeds. Without that word, only the option `join` brings it back at a start.
  */
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -202,7 +202,7 @@ export class MachineNames {
     const claims = claimsOf(records).filter(({ at }) => at > revokedAt)
     const tokens = claims.some(({ token }) => token === '') ? await this.#accessTokensOf(name) : []
     const ofMachines = claims.filter(({ token, at }) => token !== '' || !tokens.some((one) => one.token.createdAt === at))
-    // Seeds also note the names of members that got them before there were records. Earlier versions noted those of access tokens too.
+    // A member without a claim may be in the seeds' file of names. That file may also hold the names of access tokens.
     const isMachine = tokens.length === 0 || this.#fleet.member(name) !== undefined
     const notedAt = isMachine ? (await this.#issuer.names()).get(name) : undefined
     return {

@@ -90,7 +90,7 @@ async function noteOlderAgent({ calls, records }: Parts, { name, status, swarmPo
 /** Whether a seed has given a name to a machine. The seeds' file of names does not count, because it also takes names from gossip. */
 async function wasGiven({ records }: Parts, name: string, found: Subject): Promise<boolean> {
   if (hasJoined(found) || claimsOf(found).length === 0) return hasJoined(found)
-  // A claim without a join token is that of a machine from before there were records, or that of an access token.
+  // A claim without a join token is that of a machine from the seeds' file of names, or that of an access token.
   const tokens = (await records.list('token')).subjects.values().map(tokenOf)
   return !tokens.some((token) => token?.serial !== undefined && token.name === name)
 }

@@ -27,7 +27,7 @@ import { TRUST_ADMIT } from './trust-messages.ts'
 export interface NameHistory {
   /** A machine or an access token has had the name. */
   readonly isKnown: boolean
-  /** A machine of this name has had an authority's key. Undefined if no record tells, as for a first seed of an earlier version. */
+  /** A machine of this name has had an authority's key. Undefined if no record tells. */
   readonly hadKey: boolean | undefined
 }
 

@@ -63,9 +63,9 @@ test('a lock that came with a copy of its directory is dead, though its process 
   lock.release()
 })
 
-test('the lock of an older version, which names no directory, is watched', async (context) => {
+test('a lock that names another device is watched, because the same disk may be mounted twice', async (context) => {
   const directory = temporaryDirectory(context)
-  await leaveDeadLock(directory, { directory: undefined })
+  await leaveDeadLock(directory, { directory: '0:1' })
   const touching = setInterval(() => fs.utimesSync(join(directory, 'lock'), new Date(), new Date()), 5)
   await assert.rejects(lockDirectory(directory, noLoss, { heartbeatMs: 100, foreignMs: 5_000 }), LOCKED)
   clearInterval(touching)
@@ -94,7 +94,10 @@ test('a live guard refuses: somebody else is taking the dead lock over', async (
   const directory = temporaryDirectory(context)
   const lock = await lockDirectory(directory, noLoss)
   fs.renameSync(join(directory, 'lock'), join(directory, 'lock.failover-0123456789abcdef'))
-  fs.writeFileSync(join(directory, 'lock'), '{"pid":1,"bootId":"x","startTime":"1","pidNamespace":"","nonce":"0123456789abcdef"}')
+  fs.writeFileSync(
+    join(directory, 'lock'),
+    '{"pid":1,"bootId":"x","startTime":"1","pidNamespace":"","directory":"0:1","nonce":"0123456789abcdef"}',
+  )
   await assert.rejects(lockDirectory(directory, noLoss, { heartbeatMs: 20, foreignMs: 60 }), LOCKED)
   lock.release()
 })

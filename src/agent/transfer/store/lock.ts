@@ -35,7 +35,7 @@ interface Holder {
   /** When the process started, in clock ticks since boot; '' if the system does not report it. */
   readonly startTime: string
   readonly pidNamespace: string
-  /** `device:inode` of the locked directory; '' in locks of versions that did not record it. */
+  /** `device:inode` of the locked directory. */
   readonly directory: string
   readonly nonce: string
 }
@@ -111,7 +111,7 @@ export function findHolder(directory: string): number | undefined {
   const self = describeSelf(directory)
   if (holder?.bootId !== self.bootId || holder.pidNamespace !== self.pidNamespace) return undefined
   // A copied lock names the agent of the original directory.
-  return [self.directory, ''].includes(holder.directory) && isProcess(holder) ? holder.pid : undefined
+  return holder.directory === self.directory && isProcess(holder) ? holder.pid : undefined
 }
 
 /**
@@ -316,7 +316,7 @@ function readHolder(path: string): Holder | undefined {
 /** Parses a lock file. Returns undefined if a power loss has cut it off. */
 function parseHolder(bytes: Buffer): Holder | undefined {
   const value = parseJson(bytes.toString('utf8'))
-  const { pid, bootId, startTime, pidNamespace, directory = '', nonce } = isRecord(value) ? value : {}
+  const { pid, bootId, startTime, pidNamespace, directory, nonce } = isRecord(value) ? value : {}
   if (typeof pid !== 'number' || !Number.isInteger(pid) || pid < 1 || typeof bootId !== 'string' || typeof startTime !== 'string')
     return undefined
   if (typeof pidNamespace !== 'string' || typeof directory !== 'string' || typeof nonce !== 'string' || !/^[0-9a-f]{16}$/.test(nonce))

@@ -69,7 +69,7 @@ export async function matchesManifest(path: NativePath, findManifest: () => Mani
 
 /**
  * Matches the names of asides. `old-` marks an aside that holds replaced files: a directory in which they keep their own names.
- * Earlier versions put the final name in front instead (the stem), and truncated it if it was long.
+ * An aside with a stem is the replaced file itself. The stem is its final name, truncated if that is long.
  */
 const ASIDE_NAME = /^\.(?<stem>.*\.)?polycast-(?<old>old-)?[0-9a-f]{8}$/s
 const MAX_STEM_BYTES = 197

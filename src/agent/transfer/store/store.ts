@@ -898,7 +898,7 @@ class StoreOnDisk implements Store, ContentHost<Content> {
         await this.#attempt(`recover ${content.id}`, () => content.recovered())
         this.#room.recount(content)
       }
-      // Counts data bytes only, as earlier versions did, so that an upgrade alone evicts nothing.
+      // Counts data bytes only, so that a start evicts nothing from a store whose data fits the quota.
       const dataBytes = [...this.#table.values()].reduce((sum, content) => sum + content.dataBytes, 0)
       await this.#attempt('keep to the quota', () => this.#room.shrink(dataBytes))
       await this.#imageRoom.look()

@@ -171,7 +171,7 @@ function isFinal(newer: Taken, older: Taken): boolean {
   return isExclusive || newer.steps?.window !== undefined || newer.receipt !== undefined
 }
 
-/** Image pulls have no path. Neither have the records of earlier versions, whose rollouts are compared by their words. */
+/** Image pulls have no path, and a stored record may lack it. Such rollouts are compared by their destination and name. */
 function hasPlacesOf(newer: Taken, older: Taken): boolean {
   if (newer.placing?.dryRun === true || older.placing?.dryRun === true) return false
   if (newer.path !== undefined && older.path !== undefined) return covers({ ...newer, path: newer.path }, { ...older, path: older.path })

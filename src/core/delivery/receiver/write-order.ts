@@ -4,7 +4,7 @@
  * for a path inside it. An older order for the directory is written, but spares the paths that newer orders wrote inside.
  * An order of several sources counts as one write for each of them.
  *
- * Orders are compared by their ranks, so all members decide alike. An order has no rank if it was stored before 0.3.0, or if its rank is
+ * Orders are compared by their ranks, so all members decide alike. An order has no rank if it was stored without one, or if its rank is
  * too far ahead to be believed. Within one sender such orders are compared by its numbers, and otherwise by their ages, which each member
  * can only estimate. An order without an age counts as given when it arrived. After a shutdown of unknown length, every new arrival counts
  * as newer than the earlier writes of other senders.

@@ -38,7 +38,7 @@ export const archivedRelease = z.object({
     doneCount: bytes,
   },
   orderedBy: optional(text),
-  /** The result of `holderOf` for the token that signed the order. Entries from before 0.4.0 have only the token's name. */
+  /** The result of `holderOf` for the token that signed the order. A replicated entry may have only the token's name. */
   holder: optional(text),
   /** See `copiedOrder`. */
   broughtBy: optional(nodeName),

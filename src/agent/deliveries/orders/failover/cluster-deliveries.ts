@@ -161,7 +161,7 @@ export class ClusterDeliveries {
     const members = [this.#parts.calls.self, ...this.#parts.calls.others()]
     const images = order.steps?.images?.map((image) => image.name)
     const placed = { ...order, path: wantedPath(order) }
-    // A standing order from before 0.6.0 names several sources in the same way, but has no mark.
+    // Another node's standing order may name several sources in the same way, but lack the mark for that.
     const isCovered = (one: ShownOrder): boolean =>
       [one.attributes, order.attributes].some((attributes) => covers(placed, { ...one, attributes, path: wantedPath(one) }))
     const isSame = (one: ShownOrder): boolean =>

@@ -7,7 +7,8 @@ test('the copy of an order for S3 cannot be read again by a standby, whose store
   const lead = { origin: 'a', series: 's', number: 1, driver: 'a', term: 1, voters: ['a'] }
   const sourceOf = (url: string): unknown => {
     const source = { kind: 'url', url, hasHeaders: false, s3: { region: 'r' } }
-    return shownOrder.parse({ id: 'x', source, name: 'x', selector: 'all', dest: '', timeoutMs: 0, createdAt: 0, lead }).source
+    const terms = { id: 'x', name: 'x', selector: 'all', dest: '', createDirectories: false, timeoutMs: 0 }
+    return shownOrder.parse({ ...terms, source, createdAt: 0, lead }).source
   }
   assert.deepEqual(sourceOf('s3://b/k'), { kind: 'url', url: 's3://b/k', hasHeaders: true })
   assert.deepEqual(sourceOf('https://h/k'), { kind: 'url', url: 'https://h/k', hasHeaders: false })
@@ -17,6 +18,7 @@ test('a replica that has the order and only the later receipts knows how many me
   const order = {
     ...{ id: 'x', source: { kind: 'path', path: '/x' }, name: 'x', selector: 'all', dest: '', timeoutMs: 0, createdAt: 0, givenAt: 0 },
     ...{ ticket: { swarmId: 'ab'.repeat(32), trackers: ['127.0.0.1:1'], name: 'x' }, isTracker: true, attempt: 0 },
+    createDirectories: false,
     lead: { origin: 'a', series: 's', number: 1, driver: 'a', term: 1, voters: ['a'] },
     members: { b: null, c: null, d: null },
   } as unknown as LedOrder

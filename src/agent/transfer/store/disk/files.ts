@@ -123,7 +123,7 @@ export async function replaceFile(
   if (isDurable) await syncDirectory(nativePath(dirname(path)))
 }
 
-/** Whether a file has other hard links. Those belong to the machine: versions up to 0.1 delivered files as links to the store's. */
+/** Whether a file has other hard links. Those belong to the machine, and may be files at destinations. */
 export function hasOtherNames(path: string): boolean {
   return (fs.statSync(path, { throwIfNoEntry: false })?.nlink ?? 1) > 1
 }
