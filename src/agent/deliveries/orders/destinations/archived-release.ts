@@ -8,7 +8,7 @@ import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.t
 import { identityIn } from '../../../security/access/signed-order.ts'
 import { holderOf } from '../../../security/access/token-limits.ts'
 import { deliveryId, orderTerms } from '../order-schema.ts'
-import type { ShownOrder } from '../ledger/ledger-records.ts'
+import type { OrderRecord, ShownOrder } from '../ledger/ledger-records.ts'
 import { wantedPath } from '../receiving/wanted-path.ts'
 import type { Inferred } from '../../../schemas/inferred.ts'
 
