@@ -49,7 +49,7 @@ test(
 
     // Reloads arrive throughout, also in the moment in which the program changes.
     await machine.must(`systemd-run --unit reloads sh -c 'while :; do systemctl reload polycast; sleep 0.02; done'`)
-    assert.match(await upgrade(`${next} --trial 5s`), new RegExp(`^m: done {2}runs ${NEXT}$`, 'm'))
+    assert.match(await upgrade(`${next} --trial 20s`), new RegExp(`^m: done {2}runs ${NEXT}$`, 'm'))
     await machine.must('systemctl stop reloads')
     await until('the last reload is over', async () => (await show('ActiveState')) !== 'reloading')
     assert.equal(await show('ActiveState'), 'active')
