@@ -524,6 +524,7 @@ test('until something fails, commands other than agent load no agent code except
       'core/lib/escaped-text',
       'core/lib/hazards/hazard-table',
       'core/lib/hazards/idle-fields',
+      'core/lib/json/optional-fields',
       'core/lib/multimaps',
       'core/lib/quantities',
       'core/lib/transfer-pace',

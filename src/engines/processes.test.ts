@@ -40,7 +40,7 @@ test('a containerd of k3s that hides its arguments is not set up as one of its o
 test('Talos, k0s and MicroK8s get their entries in files that they do not write anew', async (context) => {
   const withPath = (path: string): string => `version = 2\n[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "${path}"\n`
   const snap = '/var/snap/microk8s'
-  const kinds = [
+  const kinds: { config: string; files: Record<string, string>; written: string[] }[] = [
     {
       config: '/etc/cri/containerd.toml',
       files: {
@@ -62,7 +62,7 @@ test('Talos, k0s and MicroK8s get their entries in files that they do not write 
   ]
   for (const { config, files, written } of kinds) {
     const processes = { ...processFiles(7, ['containerd', '--root', '/system']), ...processFiles(8, ['containerd', '--config', config]) }
-    const report = await SampleMachine.with(context, {}, { ...files, ...processes } as Record<string, string>).setUp()
+    const report = await SampleMachine.with(context, {}, { ...files, ...processes }).setUp()
     assert.deepEqual(
       report.files
         .map(({ path }) => path)

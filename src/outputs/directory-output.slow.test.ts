@@ -5,6 +5,7 @@ import builtinFs, * as fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { withoutUndefined } from '../core/lib/testing/without-undefined.ts'
 import { OutputFailure } from '../system/failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
 import { Sweep } from './phases/sweep.ts'
@@ -61,10 +62,10 @@ test('files of the machine stay, and those of earlier deliveries go when the new
   fs.writeFileSync(join(site, 'uploads', 'photo'), 'customer')
   fs.writeFileSync(join(site, 'index'), 'by hand')
   const first = await deliver({ index: 'v1', 'old/page': 'v1', 'old/deep/page': 'v1', link: { target: 'index' } })
-  assert.deepEqual(first.files, { written: 4, unchanged: 0, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(first.files), { written: 4, unchanged: 0, removed: 0, changedHere: 0 })
   fs.writeFileSync(join(site, 'old', 'notes'), 'mine')
   const second = await deliver({ index: 'v2', 'new/page': 'v2' })
-  assert.deepEqual(second.files, { written: 2, unchanged: 0, removed: 3, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(second.files), { written: 2, unchanged: 0, removed: 3, changedHere: 0 })
   assert.deepEqual(listed(site), {
     index: 'v2',
     'new/': '',
@@ -81,7 +82,7 @@ test('when a new version drops many directories, they are all removed', async (c
   const names = Array.from({ length: 100 }, (_, i) => `${i}`)
   await deliver(Object.fromEntries(names.map((name) => [`${name}/file`, 'v1'])))
   const { files } = await deliver({ '1/file': 'v1' })
-  assert.deepEqual(files, { written: 0, unchanged: 1, removed: 99, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(files), { written: 0, unchanged: 1, removed: 99, changedHere: 0 })
   assert.deepEqual(listed(site), { '1/': '', '1/file': 'v1' })
 })
 
@@ -90,7 +91,7 @@ test('a locally edited file is kept if the new version lacks it, and is otherwis
   await deliver({ gone: 'v1', here: 'v1', same: 'v1' })
   for (const name of ['gone', 'here']) fs.writeFileSync(join(site, name), 'edited')
   const { files } = await deliver({ here: 'v1', same: 'v1' })
-  assert.deepEqual(files, { written: 1, unchanged: 1, removed: 0, changedHere: 1 })
+  assert.deepEqual(withoutUndefined(files), { written: 1, unchanged: 1, removed: 0, changedHere: 1 })
   assert.deepEqual(listed(site), { gone: 'edited', here: 'v1', same: 'v1' })
   assert.deepEqual(host.events, [{ what: 'kept', path: site, files: 1 }])
   await deliver({ here: 'v1' })
@@ -104,7 +105,7 @@ test('an unchanged directory is not touched, nor are its bytes read again', asyn
   const before = ['.', 'a', 'b', 'b/c', 'b/link'].map((name) => look(join(site, name)))
   const source = treeOf(files)
   const { files: counts } = await deliver(source)
-  assert.deepEqual(counts, { written: 0, unchanged: 3, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(counts), { written: 0, unchanged: 3, removed: 0, changedHere: 0 })
   assert.deepEqual(
     ['.', 'a', 'b', 'b/c', 'b/link'].map((name) => look(join(site, name))),
     before,
@@ -178,7 +179,7 @@ test('with delete, everything that the source lacks is removed', async (context)
   fs.mkdirSync(join(site, 'a', 'b'), { recursive: true })
   for (const name of ['x', 'a/y', 'a/b/z']) fs.writeFileSync(join(site, name), '')
   const { files } = await deliver({ 'a/new': 'v1' }, { placing: { delete: true, maxDelete: '100%' } })
-  assert.deepEqual(files, { written: 1, unchanged: 0, removed: 3, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(files), { written: 1, unchanged: 0, removed: 3, changedHere: 0 })
   assert.deepEqual(listed(site), { 'a/': '', 'a/new': 'v1' })
 })
 
@@ -189,7 +190,7 @@ test('with replace, the directory is swapped for a new one, and the number of re
   fs.writeFileSync(join(site, 'key'), 'old', { mode: 0o600 })
   const { ino } = fs.statSync(site)
   const { files } = await deliver({ key: 'new' }, { placing: { replace: true } })
-  assert.deepEqual(files, { written: 1, unchanged: 0, removed: 1, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(files), { written: 1, unchanged: 0, removed: 1, changedHere: 0 })
   assert.deepEqual(host.events, [{ what: 'replacing', path: site, removes: 1 }])
   assert.deepEqual(listed(site), { key: 'new' })
   assert.notEqual(fs.statSync(site).ino, ino)
@@ -216,7 +217,7 @@ test('spared paths are kept, whatever the source contains and whoever wrote them
     await deliver({ ...newer, other: 'v1' })
     const spared = ['conf/app', 'data/deep', 'gone']
     const { files } = await deliver({ conf: 'a file now', 'data/deep': 'another', index: 'v2' }, { spared, placing })
-    assert.deepEqual(files, { written: 1, unchanged: 0, removed: 1, changedHere: 0 }, JSON.stringify(placing))
+    assert.deepEqual(withoutUndefined(files), { written: 1, unchanged: 0, removed: 1, changedHere: 0 }, JSON.stringify(placing))
     const expected = { 'conf/': '', 'data/': '', 'data/deep/': '', ...newer, index: 'v2' }
     assert.deepEqual(listed(site), Object.fromEntries(Object.entries(expected).toSorted(([a], [b]) => (a < b ? -1 : 1))))
     fs.rmSync(site, { recursive: true })
@@ -366,9 +367,9 @@ test('when an output is interrupted between renames, the next one finishes it an
   assert.deepEqual(listed(site), { a: 'v2', 'b/': '', 'b/full/': '', gone: 'v1', new: 'v2', same: 'same' })
   fs.rmSync(join(site, 'b'), { recursive: true })
   const { files } = await deliver(next)
-  assert.deepEqual(files, { written: 3, unchanged: 1, removed: 1, changedHere: 1 })
+  assert.deepEqual(withoutUndefined(files), { written: 3, unchanged: 1, removed: 1, changedHere: 1 })
   assert.deepEqual(listed(site), { a: 'v2', b: 'v2', new: 'v2', same: 'same' })
-  assert.deepEqual((await deliver(next)).files, { written: 0, unchanged: 4, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined((await deliver(next)).files), { written: 0, unchanged: 4, removed: 0, changedHere: 0 })
 })
 
 test('when a first output is interrupted after its rename, only the next output counts its files as written', async (context) => {
@@ -377,8 +378,8 @@ test('when a first output is interrupted after its rename, only the next output 
   const source = treeOf(files)
   source.onPlace = (path) => assert.match(path, /\.polycast-/, 'the agent was killed')
   await assert.rejects(deliver(source), /the agent was killed/)
-  assert.deepEqual((await deliver(files)).files, { written: 2, unchanged: 0, removed: 0, changedHere: 0 })
-  assert.deepEqual((await deliver(files)).files, { written: 0, unchanged: 2, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined((await deliver(files)).files), { written: 2, unchanged: 0, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined((await deliver(files)).files), { written: 0, unchanged: 2, removed: 0, changedHere: 0 })
 })
 
 test('files of an interrupted output are removed when the next version lacks them', async (context) => {

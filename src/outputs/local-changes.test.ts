@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { withoutUndefined } from '../core/lib/testing/without-undefined.ts'
 import { formatLine } from './delivered.ts'
 import { differencesAt } from './differences.ts'
 import { MIN_BATCH_ENTRIES } from './disk/file-batches.ts'
@@ -40,7 +41,12 @@ for (const count of [0, MIN_BATCH_ENTRIES]) {
     for (const name of ['edited', 'here']) editUnseen(join(site, name))
     for (const name of ['edited', 'found', 'private']) fs.chmodSync(join(site, name), 0o600)
     assert.deepEqual((await differencesAt(site, host.records, 'bytes'))?.changed.toSorted(), ['edited', 'here'])
-    assert.deepEqual(await deliver({ ...others, here: 'v2' }), { written: 1, unchanged: count, removed: 2, changedHere: 1 })
+    assert.deepEqual(withoutUndefined(await deliver({ ...others, here: 'v2' })), {
+      written: 1,
+      unchanged: count,
+      removed: 2,
+      changedHere: 1,
+    })
     assert.equal(fs.readFileSync(join(site, 'edited'), 'utf8'), '!1')
   })
 }

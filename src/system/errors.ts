@@ -2,7 +2,7 @@
  * The error of a failed operation: `PolycastError`, made by `fail` from a row of error-table.ts, and its form in the API and between nodes.
  * Bugs are not errors of this kind (`assert` in core/lib), nor are broken or hostile peers (`WireError` in core/wire).
  */
-import { defined } from '../core/lib/optional-fields.ts'
+import { defined } from '../core/lib/json/optional-fields.ts'
 import { escaped } from '../core/lib/escaped-text.ts'
 import { firstFailure, isRecord } from '../core/lib/unknown-values.ts'
 import { formatBytes, formatDuration } from '../core/lib/quantities.ts'

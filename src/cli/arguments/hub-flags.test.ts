@@ -3,6 +3,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { withoutUndefined } from '../../core/lib/testing/without-undefined.ts'
 import { hubAccess } from './hub-flags.ts'
 
 const API = 'http://127.0.0.1:7948'
@@ -10,7 +11,7 @@ const API = 'http://127.0.0.1:7948'
 test('the token comes from the same places as for the tools of Hugging Face, in their order', async (t) => {
   const home = await mkdtemp(join(tmpdir(), 'polycast-test-'))
   t.after(() => rm(home, { recursive: true }))
-  assert.deepEqual(await hubAccess([], API, { HOME: home }), {})
+  assert.deepEqual(withoutUndefined(await hubAccess([], API, { HOME: home })), {})
   const files = { '.cache/huggingface/token': 'home', 'xdg/huggingface/token': 'xdg', 'hf/token': 'hf', path: 'path' }
   for (const [path, token] of Object.entries(files)) {
     await mkdir(dirname(join(home, path)), { recursive: true })
@@ -33,7 +34,7 @@ test('the token comes from the same places as for the tools of Hugging Face, in 
 
 test('a token goes to another machine only by https, and a broken one is not shown', async () => {
   await assert.rejects(hubAccess([], 'http://agent.test:7948', { HF_TOKEN: 'a' }), /plain text/)
-  assert.deepEqual(await hubAccess([], 'https://agent.test:7948', { HF_TOKEN: 'a' }), { token: 'a' })
+  assert.deepEqual(withoutUndefined(await hubAccess([], 'https://agent.test:7948', { HF_TOKEN: 'a' })), { token: 'a' })
   await assert.rejects(hubAccess([], API, { HF_TOKEN: 'se cret' }), { message: /^(?!.*cret).*HF_TOKEN/ })
 })
 

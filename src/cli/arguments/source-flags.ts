@@ -1,5 +1,5 @@
 /** The flags of `get` and `send` about the source of a URL. */
-import { unlessEmpty } from '../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../core/lib/json/optional-fields.ts'
 import type { GetOrder } from '../../agent/deliveries/orders/order-requests.ts'
 import { idleFieldOf } from '../../core/lib/hazards/idle-fields.ts'
 import type { Context } from '../client/context.ts'

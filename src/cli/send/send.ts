@@ -1,6 +1,6 @@
 /** `polycast send`: a delivery with a receipt from each member. */
 import { isAbsolute, sep } from 'node:path'
-import { unlessEmpty } from '../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../core/lib/json/optional-fields.ts'
 import type { Hazard } from '../../core/lib/hazards/hazard-table.ts'
 import type { Priority } from '../../core/lib/priority.ts'
 import { onAbort } from '../../system/waiting.ts'

@@ -1,5 +1,5 @@
 /** `polycast status`: this agent, its cluster and their problems, on one screen. It examines no other member, so it ends within seconds. */
-import { defined } from '../../core/lib/optional-fields.ts'
+import { defined } from '../../core/lib/json/optional-fields.ts'
 import type { ListedMember } from '../../agent/api/http/schemas/schemas-gossip.ts'
 import type { OwnAgent } from '../../agent/operations/setup/bring-down.ts'
 import { Context, type CommonOptions } from '../client/context.ts'

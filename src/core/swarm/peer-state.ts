@@ -4,7 +4,7 @@
  * It decides nothing. `peer.ts` takes the inputs, and each part has one job: announcements, downloads, the manifest, or the origin's order
  * of handing out.
  */
-import { defined } from '../lib/optional-fields.ts'
+import { defined } from '../lib/json/optional-fields.ts'
 import type { Bitfield } from '../lib/bitfield.ts'
 import type { Random } from '../lib/random.ts'
 import { Availability } from './availability.ts'

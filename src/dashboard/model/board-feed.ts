@@ -4,7 +4,7 @@
  * It goes on asking while the agent is gone. An agent that has restarted does not know the cursor, and answers with the whole board.
  */
 import type { Board, BoardFocus, BoardUpdate } from '../../agent/operations/board/board-data.ts'
-import { applyPatch } from '../../core/lib/merge-patch.ts'
+import { applyPatch } from '../../core/lib/json/merge-patch.ts'
 
 /** The pause between two requests. */
 export const POLL_MS = 1000

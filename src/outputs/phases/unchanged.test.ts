@@ -4,6 +4,7 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import * as fc from 'fast-check'
+import { withoutUndefined } from '../../core/lib/testing/without-undefined.ts'
 import { casesOf, sampled } from '../../core/lib/testing/sampling.ts'
 import { MIN_BATCH_ENTRIES, runBatchHere, type RunBatch } from '../disk/file-batches.ts'
 import type { FileList } from '../disk/file-list.ts'
@@ -83,7 +84,12 @@ test('files that the source has just looked at are not looked at again, unless t
   const recent = site.placed!
   assert.equal(recent.count, MIN_BATCH_ENTRIES + 1)
   looked.length = 0
-  assert.deepEqual(await site.deliver({ a: 'two' }, {}, recent), { written: 1, unchanged: MIN_BATCH_ENTRIES, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(await site.deliver({ a: 'two' }, {}, recent)), {
+    written: 1,
+    unchanged: MIN_BATCH_ENTRIES,
+    removed: 0,
+    changedHere: 0,
+  })
   assert.deepEqual(looked, ['site', 'site/filler'])
 
   fs.renameSync(join(site.path, 'filler'), join(site.path, 'moved'))

@@ -2,7 +2,7 @@
  * Writes the changes of members into the inventory. Every seed sees all members, so one writer is enough: the first live seed by name.
  * A seed that becomes the writer compares all members with their records, and so makes up for the changes that nobody has written.
  */
-import { isSameData } from '../../../core/lib/optional-fields.ts'
+import { isSameData } from '../../../core/lib/json/optional-fields.ts'
 import { forEachOf } from '../../../outputs/parallel.ts'
 import { asPolycastError } from '../../../system/errors.ts'
 import { onAbort } from '../../../system/waiting.ts'

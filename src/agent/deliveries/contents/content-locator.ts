@@ -7,7 +7,7 @@
  * For a content id all members are asked in parallel, seeds first, and the first that has it is taken. An owner that lacks the current
  * content of a URL searches in the same way, and answers with the ticket of the member that holds it.
  */
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { isLoopback } from '../../../system/network/addresses.ts'
 import { beyondLimits } from '../../credentials/rights/member-limits.ts'
 import { within } from '../../../system/waiting.ts'

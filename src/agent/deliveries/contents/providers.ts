@@ -1,5 +1,5 @@
 /** Finds the provider of a source's content, for gets and deliveries alike. To get the next one, a caller names those that have failed. */
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { allows } from '../../../core/lib/hazards/hazard-table.ts'
 import { fail, withDamage } from '../../../system/errors.ts'
 import { refuseOpenFile } from '../../transfer/sources/open-sources.ts'

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { isPolycastError } from '../../../system/errors.ts'
 import { kindOf } from '../../transfer/sources/kinds/source-kinds.ts'
 import { loggable, parseGetSource, parseSendSource, withoutHeaders } from './source-name.ts'
@@ -10,10 +11,10 @@ test('a source is a URL, a path or a content id', () => {
   const id = 'ab'.repeat(32)
   assert.deepEqual(parseGetSource(id.toUpperCase()), { kind: 'id', id })
   assert.deepEqual(parseGetSource('deadbeef'), { kind: 'id', id: 'deadbeef' })
-  assert.deepEqual(parseGetSource('http://h/a?b=1#c'), { kind: 'url', url: 'http://h/a?b=1', headers: {} })
+  assert.deepEqual(withoutUndefined(parseGetSource('http://h/a?b=1#c')), { kind: 'url', url: 'http://h/a?b=1', headers: {} })
   assert.deepEqual(parseGetSource('file:///a%20b'), { kind: 'path', path: '/a b' })
   assert.deepEqual(parseSendSource('/a/../b'), { kind: 'path', path: '/b' })
-  assert.deepEqual(parseSendSource('https://h/'), { kind: 'url', url: 'https://h/', headers: {} })
+  assert.deepEqual(withoutUndefined(parseSendSource('https://h/')), { kind: 'url', url: 'https://h/', headers: {} })
 })
 
 test('other sources are refused', () => {
@@ -64,7 +65,7 @@ test('a query may hold a signature, so it is not logged', () => {
 
 test('an s3: URL keeps its key as it is, and is recorded without its keys', () => {
   const source = parseGetSource('S3://b/a b%20#?', {}, undefined, { region: 'r', credentials: { accessKeyId: 'a', secretAccessKey: 's' } })
-  assert.deepEqual(withoutHeaders(source), { kind: 'url', url: 's3://b/a b%20#?', hasHeaders: true, s3: { region: 'r' } })
+  assert.deepEqual(withoutUndefined(withoutHeaders(source)), { kind: 'url', url: 's3://b/a b%20#?', hasHeaders: true, s3: { region: 'r' } })
   assert.deepEqual(['s3://b', 's3://b/', 's3://b/p/', 's3://b/p', 'https://h/'].map(isTreeUrl), [true, true, true, false, false])
   assert.throws(() => parseGetSource('s3://id:hunter2/x@b/k'), { code: 'source-unsupported', message: /^(?!.*hunter2)/ })
 })
@@ -76,7 +77,12 @@ test('a relative path is refused with the advice to make it absolute', () => {
 test('the token of an hf:// source is a header, and is never recorded', () => {
   const source = parseSendSource('HF://o/n@v1', {}, undefined, undefined, { token: 'secret', include: ['*.json'] })
   assert.deepEqual(source, { kind: 'url', url: 'hf://o/n@v1', headers: { authorization: 'Bearer secret' }, hub: { include: ['*.json'] } })
-  assert.deepEqual(withoutHeaders(source), { kind: 'url', url: 'hf://o/n@v1', hasHeaders: true, hub: { include: ['*.json'] } })
+  assert.deepEqual(withoutUndefined(withoutHeaders(source)), {
+    kind: 'url',
+    url: 'hf://o/n@v1',
+    hasHeaders: true,
+    hub: { include: ['*.json'] },
+  })
   const message = /^(?!.*secret)/
   assert.throws(() => parseGetSource('hf://ann:secret@o/n'), { code: 'source-unsupported', message })
   assert.throws(() => parseGetSource('hf://o/n', {}, undefined, undefined, { endpoint: 'http://a:secret@h' }), { code: 'usage', message })

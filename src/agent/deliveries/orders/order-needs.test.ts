@@ -18,3 +18,7 @@ test('a source with credentials and a sticky directory are kept from agents that
   ] as const
   assert.deepEqual(orders.map(featuresOf), [['isPrivate'], [], ['sticky-directories']])
 })
+
+test('a flag that is undefined keeps the order from no agent', () => {
+  assert.deepEqual(featuresOf({ placing: { isPrivate: undefined, replace: true, spare: undefined } }), [])
+})

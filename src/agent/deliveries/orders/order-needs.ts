@@ -5,7 +5,7 @@
  * itself refuses the order, also if its sender has not yet heard that it was downgraded.
  */
 import { z } from 'zod'
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { OLDEST_PROTOCOL, PROTOCOL, protocolFor, type Feature } from '../../cluster/membership/protocol.ts'
 import { STICKY } from '../../../outputs/disk/permissions.ts'
 import { CHECK_FIELDS, type FileAttributes, type Placing } from '../../../outputs/placing.ts'

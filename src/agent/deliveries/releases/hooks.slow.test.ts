@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import type { TestContext } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 import { asPolycastError } from '../../../system/errors.ts'
 import { ShellHooks } from './hooks.ts'
@@ -52,9 +53,14 @@ describe('hooks', { concurrency: true }, () => {
   })
 
   test('a result has the exit code or the signal, and both outputs in their order', async () => {
-    assert.deepEqual(await run('echo a; echo b >&2; cat; echo c'), { name: 'it', exitCode: 0, output: 'a\nb\nc\n' })
-    assert.deepEqual(await run('exit 3'), { name: 'it', exitCode: 3, output: '', problem: 'exited with 3' })
-    assert.deepEqual(await run('kill -9 $$'), { name: 'it', signal: 'SIGKILL', output: '', problem: 'was ended by SIGKILL' })
+    assert.deepEqual(withoutUndefined(await run('echo a; echo b >&2; cat; echo c')), { name: 'it', exitCode: 0, output: 'a\nb\nc\n' })
+    assert.deepEqual(withoutUndefined(await run('exit 3')), { name: 'it', exitCode: 3, output: '', problem: 'exited with 3' })
+    assert.deepEqual(withoutUndefined(await run('kill -9 $$')), {
+      name: 'it',
+      signal: 'SIGKILL',
+      output: '',
+      problem: 'was ended by SIGKILL',
+    })
     assert.match((await run('/no/such/program')).output, /not found|No such file/)
     assert.match((await run('if then')).output, /syntax error/i)
     assert.match((await run('true', { deliveryId: 'a\0b' })).problem ?? '', /^could not be started/)

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { test } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { RecentRequests } from './recent-requests.ts'
 
 function answer(recent: RecentRequests, url: string, writableEnded = true): void {
@@ -20,7 +21,7 @@ test('a request is noted without its credential, and an answer that was cut shor
   answer(recent, '/v2/other/whole')
   answer(recent, '/v2/app/cut', false)
   const common = { port: 501, method: 'GET', client: '' }
-  assert.deepEqual(recent.since(next, '/app/').requests, [
+  assert.deepEqual(withoutUndefined(recent.since(next, '/app/').requests), [
     { ...common, target: '/v2/app/whole', status: 200 },
     { ...common, target: '/v2/app/cut' },
   ])

@@ -1,7 +1,7 @@
 /**
  * The board: all that the dashboard and `polycast top` show, as one JSON document. Plain data.
  *
- * Viewers get the changes of this document as merge patches (core/lib/merge-patch.ts). So tables are objects by name, in which a row
+ * Viewers get the changes of this document as merge patches (core/lib/json/merge-patch.ts). So tables are objects by name, in which a row
  * can change alone. The two figures that change on every node in every second are packed tightly instead: `states` and `percents`.
  */
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'

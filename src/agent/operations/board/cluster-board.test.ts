@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { applyPatch } from '../../../core/lib/merge-patch.ts'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
+import { applyPatch } from '../../../core/lib/json/merge-patch.ts'
 import { STALLED_MS } from '../../../core/lib/transfer-pace.ts'
 import { fail } from '../../../system/errors.ts'
 import { ManualClock } from '../../../system/testing/manual-clock.ts'
@@ -49,7 +50,7 @@ test('with 1,000 nodes with long names, the changes of a second are under 20 kB,
     await viewer.look(focus)
     assert.ok(viewer.bytes < 20_000, `${viewer.bytes} bytes in second ${second}`)
   }
-  assert.deepEqual(viewer.board, (await viewer.source.update(focus, 'of another run of the agent')).board)
+  assert.deepEqual(withoutUndefined(viewer.board), (await viewer.source.update(focus, 'of another run of the agent')).board)
 })
 
 test('when the only delivery has ended, an update has a few bytes, and the list does not read the delivery again', async () => {

@@ -5,7 +5,7 @@
  * connections that a browser opens to one host. All viewers share the reads of the cluster, and a read happens only for a request.
  */
 import { randomUUID } from 'node:crypto'
-import { makePatch } from '../../../core/lib/merge-patch.ts'
+import { makePatch } from '../../../core/lib/json/merge-patch.ts'
 import { pause } from '../../../system/waiting.ts'
 import { isLive } from '../../cluster/calls/member-calls.ts'
 import type { SwarmDetail } from '../../transfer/data-plane/data-plane.ts'

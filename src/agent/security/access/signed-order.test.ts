@@ -29,3 +29,9 @@ test('when a standby of 0.6.0 has dropped the allowed hazards and their signatur
   assert.ok(holds({ mode: '0640' }, signed))
   assert.ok(!holds({ mode: '0666' }, signed))
 })
+
+test('a field that is undefined at the signer is missing at the receiver, and the signature holds there', () => {
+  const signed = sign({ mode: '0640', owner: undefined, allow: undefined })
+  assert.equal(signed.checksSignature, undefined)
+  assert.ok(holds({ mode: '0640' }, signed))
+})

@@ -5,7 +5,7 @@
  * origin decides which bytes a path or URL stands for. The same order from another node is therefore a different order.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { CHECK_FIELDS, type Placing } from '../../../outputs/placing.ts'
 import type { Identity } from '../../credentials/certificates/material.ts'
 import { identityOf } from '../../credentials/certificates/peer-check.ts'

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { RecordBed } from '../../cluster/records/testing/record-bed.ts'
 import { Issuer } from '../../credentials/certificates/issuer.ts'
 import type { Application } from '../../credentials/certificates/issuer.ts'
@@ -45,7 +46,7 @@ test("a group's token takes the name of a machine of that group that is gone, an
   const tags = { role: 'web' }
   const groups = { web: { group: 'web', tags }, next: { group: 'web' }, db: { group: 'db' }, plain: {} }
   const { ask, becomes, clock, members, issuer, s1 } = await openSeeds(t, groups)
-  assert.deepEqual(await s1.admit({ secretHash: 'web', wish: 'a', keyHash: '1' }), { name: 'a', role: 'node', tags })
+  assert.deepEqual(withoutUndefined(await s1.admit({ secretHash: 'web', wish: 'a', keyHash: '1' })), { name: 'a', role: 'node', tags })
   assert.match(await ask('web', 'a', '2'), /may be starting/)
   becomes('a', 'alive')
   const certificate = { certifiedName: 'a', certifiedAt: clock.now }

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { Issuer } from '../../credentials/certificates/issuer.ts'
 import type { Application } from '../../credentials/certificates/issuer.ts'
 import { revocation } from '../../credentials/certificates/revocations.ts'
@@ -48,8 +49,8 @@ test('a name keeps its limits and tags after a reinstall, a prune and a revocati
   assert.deepEqual(await rightsBy({}), TILL)
   assert.deepEqual(await rightsBy({ name: 'till', tags: { shop: '7' } }), { ...TILL, tags: { role: 'till', shop: '7' } })
   assert.deepEqual(await rightsBy({ name: 'till', memberLimits: {} }), { tags: { role: 'till', shop: '7' }, memberLimits: {} })
-  assert.deepEqual(await rightsBy({ name: 'till', resetsRights: true }), {})
-  assert.deepEqual(await rightsBy({ name: 'till' }), {})
+  assert.deepEqual(withoutUndefined(await rightsBy({ name: 'till', resetsRights: true })), {})
+  assert.deepEqual(withoutUndefined(await rightsBy({ name: 'till' })), {})
 })
 
 test("a fleet's old token does not undo a change of tags, and a token of another fleet gets none of a free name's tags", async (t) => {

@@ -12,7 +12,7 @@
  *
  * It is neither a cache nor a browser: it keeps no cookies, and stores a content coding without decoding it.
  */
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { Blake3Hasher } from '../../../system/native/blake-hash.ts'
 import { onAbort } from '../../../system/waiting.ts'
 import { fail, isPolycastError, type PolycastError } from '../../../system/errors.ts'

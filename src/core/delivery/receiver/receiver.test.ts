@@ -1,6 +1,7 @@
 /** Tests how inputs interleave at one receiver, by playing them one at a time. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { withoutUndefined } from '../../lib/testing/without-undefined.ts'
 import { Random } from '../../lib/random.ts'
 import { ReceiverLedger } from './receiver-ledger.ts'
 import type { Offer, OrderOutcome, OrderTerms, ReceiverInput, ReceiverOutput, Step } from './receiver-types.ts'
@@ -244,7 +245,7 @@ test('a dry run does not take over from a rollout', () => {
   const script = new Script()
   script.order(1, BATCHED)
   script.order(2, { ...RELEASE, placing: { dryRun: true } })
-  assert.deepEqual([script.reply, script.ends], [{ state: 'running' }, ['d2 done']])
+  assert.deepEqual(withoutUndefined([script.reply, script.ends]), [{ state: 'running' }, ['d2 done']])
 })
 
 test('when two nodes order rollouts at the same moment, the higher rank wins, whichever offer arrives first', () => {
@@ -270,7 +271,7 @@ for (const held of ['before', 'place'] as const) {
     assert.equal(script.reply, 'overloaded')
     script.release()
     script.order(2, BATCHED)
-    assert.deepEqual([script.reply, script.ends], [{ state: 'running' }, ['d1 done']])
+    assert.deepEqual(withoutUndefined([script.reply, script.ends]), [{ state: 'running' }, ['d1 done']])
   })
 }
 
@@ -285,7 +286,7 @@ test('an older rollout in batches is refused even after the newer one has ended 
   script.order(1, BATCHED, { retryOf: 0 })
   assert.equal(script.reply, 'delivery-superseded')
   script.order(1, { ...BATCHED, isStanding: true }, { retryOf: 0 })
-  assert.deepEqual(script.reply, { state: 'running' })
+  assert.deepEqual(withoutUndefined(script.reply), { state: 'running' })
 })
 
 test('releases without batches are fetched side by side, and so are rollouts to different paths', () => {
@@ -296,7 +297,7 @@ test('releases without batches are fetched side by side, and so are rollouts to 
     const script = new Script('fetch')
     script.order(1, first)
     script.order(2, second)
-    assert.deepEqual([script.reply, script.ends], [{ state: 'running' }, []])
+    assert.deepEqual(withoutUndefined([script.reply, script.ends]), [{ state: 'running' }, []])
   }
 })
 
@@ -380,7 +381,7 @@ test('an undo ends the release that it takes back, even if that release seems to
   const script = new Script('fetch')
   script.order(2, RELEASE)
   script.order(1, { ...TERMS, steps: { isRelease: true, undoes: 'd2' } })
-  assert.deepEqual([script.reply, script.ends], [{ state: 'running' }, ['d2 delivery-superseded']])
+  assert.deepEqual(withoutUndefined([script.reply, script.ends]), [{ state: 'running' }, ['d2 delivery-superseded']])
 })
 
 test('a restart resumes only the newer of two rollouts', () => {
@@ -446,7 +447,7 @@ test('an offer is accepted only once a power cut cannot take it back, and its fe
   assert.deepEqual([first?.entry.t, first?.isSynced, script.reply], ['inbound', true, undefined])
   assert.match(script.steps, /^prepare fetch/)
   script.release()
-  assert.deepEqual(script.reply, { state: 'running' })
+  assert.deepEqual(withoutUndefined(script.reply), { state: 'running' })
 })
 
 test('a receiver at its limit refuses further orders, but keeps a reserve for those of high priority', () => {
@@ -457,7 +458,7 @@ test('a receiver at its limit refuses further orders, but keeps a reserve for th
   }
   for (let number = 1; number <= 8; number++) replyTo(number, 'normal')
   const replies = [replyTo(9, 'normal'), replyTo(10, 'high'), replyTo(11, 'high'), replyTo(12, 'high')]
-  assert.deepEqual(replies, ['overloaded', { state: 'running' }, { state: 'running' }, 'overloaded'])
+  assert.deepEqual(withoutUndefined(replies), ['overloaded', { state: 'running' }, { state: 'running' }, 'overloaded'])
 })
 
 test('a member whose coordinator does not answer switches alone, but not in a window, where the order may have been cancelled since', () => {
@@ -515,7 +516,7 @@ test('a rollout of several sources ends an older one only if it has all of its n
   script.order(2, rollout('a', 'b'))
   script.order(3, rollout('b', 'c'))
   script.order(1, rollout('d', 'e'))
-  assert.deepEqual([script.ends, script.reply], [[], { state: 'running' }])
+  assert.deepEqual(withoutUndefined([script.ends, script.reply]), [[], { state: 'running' }])
   script.order(4, rollout('a', 'b', 'd'))
   assert.deepEqual(script.ends, ['d2 delivery-superseded'])
 })

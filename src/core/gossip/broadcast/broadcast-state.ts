@@ -1,5 +1,5 @@
 /** The state that the parts of the broadcast machine share: the node's name, the members, the counters, and the outputs. */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { encodeBroadcastMessage, TYPES } from './broadcast-codec.ts'
 import type { BroadcastMessage, BroadcastMessageType } from './broadcast-messages.ts'

@@ -2,7 +2,7 @@
  * The state that the parts of a `SerfMachine` share: the clocks, the table of members, the queues, and the outputs. It sends this layer's
  * messages, but makes no decisions about members.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { copyBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'

@@ -16,7 +16,7 @@
  *
  * This file only hands inputs to the parts. Membership (`../swim/swim.ts`), packets and streams are handled elsewhere.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { equalBytes } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'

@@ -2,7 +2,7 @@
  * The state that the parts of a `SwimMachine` share: the members, the queue of broadcasts, the suspicions, the awareness, and the outputs.
  * It makes no decisions. It does assemble packets, because every packet carries broadcasts along.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { equalBytes } from '../../lib/bytes.ts'
 import { Awareness } from './awareness.ts'

@@ -4,7 +4,7 @@
  *
  * It has no sockets. `core/gossip/broadcast` decides which members get an event by multicast, and serves the others.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { clusterHash, type BeaconCipher } from '../reach/group-datagram.ts'
 import { nodeOf } from '../reach/reach-machine.ts'

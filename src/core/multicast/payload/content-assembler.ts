@@ -6,7 +6,7 @@
  * kept until the manifest has grown. Manifest pieces are handed out in the sender's order, as long as no block was given up. Chunks that
  * are not missing are skipped, so duplicates cost nothing.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { copyBytes } from '../../lib/bytes.ts'
 import { isWireError, type WireError } from '../../wire/wire-error.ts'
 import { decodeBlock, type BlockSegment, type ManifestPiece } from './content-block.ts'

@@ -12,7 +12,7 @@
  * Joining and leaving cost one step per chunk, and so does the next hand-out. Handing out passes over the chunks once for each distinct
  * count of receivers. Each count has a cursor, which moves forward until something changes behind it.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { MAX_CHUNKS } from '../../content/limits.ts'
 import { assert } from '../../lib/assert.ts'
 import { Bitfield } from '../../lib/bitfield.ts'

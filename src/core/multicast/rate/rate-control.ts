@@ -19,7 +19,7 @@
  *
  * Unlike TFMCC and NORM-CC, it uses no equation of loss and round trip, and elects no limiting receiver: any receiver's report can cut.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { DEFAULT_RATE_OPTIONS, type RateOptions } from './rate-options.ts'
 import { ReceiverPath } from './receiver-path.ts'
 import { SendMeter } from './send-meter.ts'

@@ -5,7 +5,7 @@
  * This file combines the links, and `link-reach.ts` has the protocol. Sockets and interfaces are in `agent/transfer/multicast/reach`, and
  * `multicast-diagnosis.ts` explains why something does not arrive. The table's users decide how to send.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import type { Random } from '../../lib/random.ts'
 import { isWireError } from '../../wire/wire-error.ts'
 import { hashUnits } from '../../lib/text-hash.ts'

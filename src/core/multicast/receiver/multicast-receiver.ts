@@ -13,7 +13,7 @@
  *
  * This file has joining, the timers of requests and reports, the status packets and the end. `block-receiver.ts` handles the blocks.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { utf8Encode } from '../../lib/bytes.ts'
 import type { Random } from '../../lib/random.ts'

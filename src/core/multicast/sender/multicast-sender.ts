@@ -23,7 +23,7 @@
  * Everything is sent to the group, and never to the address that a packet claims to come from. This file has membership, feedback, status
  * packets, and the start and end. `block-sender.ts` handles blocks and datagrams.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { assert } from '../../lib/assert.ts'
 import { Timers } from '../../lib/timers.ts'
 import { isWireError } from '../../wire/wire-error.ts'

@@ -7,7 +7,7 @@
  * The tracker holds nothing that the peers cannot tell it again: a restarted tracker plans from the announcements that come in. Peers go on
  * without it in the meantime. docs/specs/02-swarm.md §6.
  */
-import { defined } from '../../lib/optional-fields.ts'
+import { defined } from '../../lib/json/optional-fields.ts'
 import { isOutboundAddress } from '../../lib/outbound-address.ts'
 import { GroupPlan } from './group-plan.ts'
 import { SitePlans } from './site-plans.ts'

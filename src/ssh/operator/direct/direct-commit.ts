@@ -4,7 +4,7 @@
  *
  * Other programs than Polycast heed no lock. If one has replaced an entry meanwhile, the last look shows that, and the caller plans again.
  */
-import { defined } from '../../../core/lib/optional-fields.ts'
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { shellWord } from '../../../core/lib/escaped-text.ts'
 import { formatLine, formatRecord, lingeringPaths } from '../../../outputs/delivered.ts'
 import { isReliable, isSame, type Look } from '../../../system/files/look.ts'

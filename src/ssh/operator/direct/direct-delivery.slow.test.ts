@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import type { Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { mayBeOverwritten } from '../sending/overlap.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -59,7 +60,10 @@ for (const tools of ['gnu', 'busybox'] as const)
       execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
       assert.ok(first.wireBytes! > MIB && first.wireBytes! < 1.5 * MIB && first.reusedBytes === 0, JSON.stringify(first))
       const second = await host.send('app', './')
-      assert.deepEqual([second.receivedBytes, second.files], [0, { written: 0, unchanged: 402, removed: 0, changedHere: 0 }])
+      assert.deepEqual(withoutUndefined([second.receivedBytes, second.files]), [
+        0,
+        { written: 0, unchanged: 402, removed: 0, changedHere: 0 },
+      ])
     },
   )
 
@@ -77,7 +81,10 @@ test('a large file of the right size is hashed whole only if it begins with the 
   put(host.home, { 'app/same': bytes, 'app/start': Buffer.from(bytes).fill('b', 0, 1), 'app/end': Buffer.from(bytes).fill('b', MIB) })
   host.fake('b2sum', `echo "$@" >>"${host.at('hashed')}"; real "$@"`)
   const { rescued, ...counts } = (await host.send('app', 'app')).files!
-  assert.deepEqual([counts, rescued?.paths], [{ written: 2, unchanged: 1, found: 1, removed: 0, changedHere: 0 }, ['end', 'start']])
+  assert.deepEqual(withoutUndefined([counts, rescued?.paths]), [
+    { written: 2, unchanged: 1, found: 1, removed: 0, changedHere: 0 },
+    ['end', 'start'],
+  ])
   execFileSync('diff', ['-r', join(host.sources, 'app'), host.at('app')])
   assert.deepEqual(fs.readFileSync(host.at('hashed'), 'utf8').match(/\.\/app\/\w+/g), ['./app/end', './app/same'])
 })

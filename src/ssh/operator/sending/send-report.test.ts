@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { fail, serialiseError } from '../../../system/errors.ts'
 import type { DeliveryEvent } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { SendReport } from './send-report.ts'
@@ -45,7 +46,9 @@ test('hosts may end while a small source is hashed, and their events still follo
 test('the start and a notice do not wait for the id of a large source', () => {
   const { report, events } = begin(false)
   report.notice('web1 waits for ann@laptop')
-  assert.deepEqual(events.slice(1), [{ event: 'progress', id: 'send-1', sentBytes: 0, notice: 'web1 waits for ann@laptop', members: [] }])
+  assert.deepEqual(withoutUndefined(events.slice(1)), [
+    { event: 'progress', id: 'send-1', sentBytes: 0, notice: 'web1 waits for ann@laptop', members: [] },
+  ])
 })
 
 test('a delivery fails if its hosts have got different versions of the source', () => {

@@ -1,6 +1,7 @@
 /** Events, queries and state over HTTP, beyond answering as the document says (openapi.slow.test.ts). */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { until } from '../../../../system/testing/test-time.ts'
 import { TestApi } from '../testing/test-api.ts'
 
@@ -64,7 +65,7 @@ test('a query asks the members of the selector and says of how many', async (t) 
   ])
   const { options, payload } = api.gossip.queries[0] ?? assert.fail()
   assert.equal(Buffer.from(payload).toString(), 'now')
-  assert.deepEqual(options, {
+  assert.deepEqual(withoutUndefined(options), {
     filters: [{ type: 'tag', tag: 'role', expression: '^(?:web)$' }],
     wantsAck: true,
     wantsOutcome: true,

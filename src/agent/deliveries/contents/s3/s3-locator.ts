@@ -6,7 +6,7 @@
  * prefix or the order has ended.
  */
 import { randomBytes } from 'node:crypto'
-import { defined } from '../../../../core/lib/optional-fields.ts'
+import { defined } from '../../../../core/lib/json/optional-fields.ts'
 import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import type { ListedOrder } from '../../../transfer/sources/kinds/listed-source.ts'

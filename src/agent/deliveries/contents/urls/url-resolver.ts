@@ -16,7 +16,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { isDeepStrictEqual } from 'node:util'
-import { isSameData } from '../../../../core/lib/optional-fields.ts'
+import { isSameData } from '../../../../core/lib/json/optional-fields.ts'
 import { isFault } from '../../../../core/delivery/fault.ts'
 import { remember } from '../../../../core/lib/remember.ts'
 import { asPolycastError, fail, isPolycastError, withDamage } from '../../../../system/errors.ts'

@@ -1,7 +1,7 @@
 /** A release or an undo as the history of its destination keeps it: enough to judge it, to show it, and to deliver it again. */
 import { posix } from 'node:path'
 import { z } from 'zod'
-import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../../../core/lib/json/optional-fields.ts'
 import { MAX_SELECTOR_CHARACTERS } from '../../../cluster/membership/selector.ts'
 import { entryOf } from '../../../../core/delivery/destination/release-entry.ts'
 import { bytes, hex, nodeName, time } from '../../../cluster/calls/call-fields.ts'

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { gate, pass, passUntil, until } from '../../../../system/testing/test-time.ts'
 import type { DeliveryEvent, DeliveryInfo } from '../delivery-info.ts'
 import type { OfferParams } from '../delivery-messages.ts'
@@ -50,7 +51,7 @@ for (const others of [SEEDS, ['seed1'], []]) {
     assert.deepEqual(await bed.delivered('web2', 'f'), bytes)
     await bed.shown('web1', 'd1', () => events.at(-1)?.event === 'done')
     assert.equal(events.filter(({ event }) => event === 'receipt').length, 2)
-    for (const name of bed.services.keys()) assert.deepEqual(await bed.of(name).cluster.list(), [info], name)
+    for (const name of bed.services.keys()) assert.deepEqual(withoutUndefined(await bed.of(name).cluster.list()), [info], name)
   })
 }
 
@@ -234,7 +235,7 @@ test('a delivery to 6,000 members is copied and shown whole', async (t) => {
   await delivery.ended
   bed.kill('seed1')
   assert.equal(delivery.info().members.length, 6000)
-  assert.deepEqual(await bed.shown('web1', delivery.id, hasEnded), JSON.parse(JSON.stringify(delivery.info())))
+  assert.deepEqual(withoutUndefined(await bed.shown('web1', delivery.id, hasEnded)), JSON.parse(JSON.stringify(delivery.info())))
 })
 
 test('a cancel holds although a standby claims the order at the same moment', async (t) => {

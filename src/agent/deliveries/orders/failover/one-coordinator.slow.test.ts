@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import type { TestContext } from 'node:test'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { readAccessToken } from '../../../security/access/access-token.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { OrderGuard } from '../../../security/access/order-guard.ts'
@@ -72,7 +73,7 @@ test('with three seeds partitioned 2 to 1, a rollout continues on one side and h
   bed.cluster.part()
   const info = await bed.shown('seed1', id, ({ state }) => state === 'partial')
   await passMinutes(bed, 1)
-  for (const name of bed.services.keys()) assert.deepEqual(await bed.of(name).cluster.show(id), info, name)
+  for (const name of bed.services.keys()) assert.deepEqual(withoutUndefined(await bed.of(name).cluster.show(id)), info, name)
   assert.deepEqual(site.runs, IN_TURN.slice(0, 2))
 })
 

@@ -1,5 +1,5 @@
 /** Carries out the steps of one run as the `Receiver` asks for them, by the order's kind, and makes the receipt. */
-import { defined } from '../../../../core/lib/optional-fields.ts'
+import { defined } from '../../../../core/lib/json/optional-fields.ts'
 import { coordinatorOf } from '../../../../core/delivery/receiver/receiver-ledger.ts'
 import type { Failure, RunStage, Step, StepResult } from '../../../../core/delivery/receiver/receiver-types.ts'
 import { assert } from '../../../../core/lib/assert.ts'

@@ -1,10 +1,17 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { failsWith } from '../testing/test-bed.ts'
 import { stepsOf } from './steps.ts'
 
 test('sizes and limits may have spaces, and no failure is allowed by default', () => {
-  assert.deepEqual(stepsOf({ batch: ' 1, 3 ' }).rollout, { batches: ['1', '3'], maxFailed: '0', begun: 0, turn: [], accepted: 0 })
+  assert.deepEqual(withoutUndefined(stepsOf({ batch: ' 1, 3 ' }).rollout), {
+    batches: ['1', '3'],
+    maxFailed: '0',
+    begun: 0,
+    turn: [],
+    accepted: 0,
+  })
 })
 
 test('sizes and limits that mean nothing are refused', () => {

@@ -1,7 +1,7 @@
 /** The steps of an order: all that its receivers do beyond writing the content. docs/specs/18-releases.md §1. */
 import { posix } from 'node:path'
 import { z } from 'zod'
-import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../../../core/lib/json/optional-fields.ts'
 import type { Rollout } from '../../../../core/delivery/order.ts'
 import { isAmong, withEarlier } from '../../../../core/delivery/destination/shared-names.ts'
 import { isAmount } from '../../../../core/lib/amount.ts'

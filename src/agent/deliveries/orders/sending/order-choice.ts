@@ -1,7 +1,7 @@
 /** Turns the fields of an order that choose among a source's files into the choice for its reading, and the rules for its receivers. */
 import { basename } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../../../core/lib/json/optional-fields.ts'
 import { allows } from '../../../../core/lib/hazards/hazard-table.ts'
 import { fail } from '../../../../system/errors.ts'
 import { anchored, checkedRules, rulesFor, type SourceChoice } from '../../../../outputs/source-choice.ts'

@@ -3,7 +3,7 @@
  * running by then, or inherited from a coordinator that never saw its source answer. docs/specs/03-deliveries.md §3.
  */
 import { basename } from 'node:path'
-import { isSameData } from '../../../../core/lib/optional-fields.ts'
+import { isSameData } from '../../../../core/lib/json/optional-fields.ts'
 import { isOwn } from '../../../../core/delivery/lead.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { SourceChoice } from '../../../../outputs/source-choice.ts'

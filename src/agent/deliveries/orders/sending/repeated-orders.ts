@@ -1,5 +1,5 @@
 /** Compares an order with the delivery that already has its id. The same order gets that delivery, and any other is refused. */
-import { isSameData } from '../../../../core/lib/optional-fields.ts'
+import { isSameData } from '../../../../core/lib/json/optional-fields.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { OrderSigner } from '../../../security/access/api-access.ts'
 import { loggable, parseSendSource, withoutHeaders } from '../../contents/source-name.ts'

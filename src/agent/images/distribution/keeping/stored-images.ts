@@ -6,7 +6,7 @@
  *
  * Each change can be repeated after a crash. A pin is recorded after its blobs are pinned, and a removal after its blobs are gone.
  */
-import { defined } from '../../../../core/lib/optional-fields.ts'
+import { defined } from '../../../../core/lib/json/optional-fields.ts'
 import { fail, isPolycastError } from '../../../../system/errors.ts'
 import { Queues } from '../../../../system/queues.ts'
 import type { Node } from '../../../cluster/node/node.ts'

@@ -3,7 +3,7 @@
  * its readers at their first use.
  */
 import { basename } from 'node:path'
-import { unlessEmpty } from '../../../../core/lib/optional-fields.ts'
+import { unlessEmpty } from '../../../../core/lib/json/optional-fields.ts'
 import { fail } from '../../../../system/errors.ts'
 import type { HttpSourceOptions } from '../http-source.ts'
 import type { Lister, ListerHost, OpenObjects } from './listed-source.ts'

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import * as fc from 'fast-check'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { UnrulyServer } from '../testing/unruly-server.ts'
 import { listObjects, parsePage } from './bucket-listing.ts'
 
@@ -26,8 +27,8 @@ async function keysOf(t: TestContext, pages: Record<string, string>): Promise<st
 
 test('keys are decoded only where the store says that it has encoded them', () => {
   const objects = (key: string): unknown => ({ objects: [{ key, bytes: 3, etag: 'e', modifiedAt: 0 }], token: undefined })
-  assert.deepEqual(parsePage(page(['a+b%2B%C3%BC'], '<EncodingType>url</EncodingType>')), objects('a b+ü'))
-  assert.deepEqual(parsePage(page([' a+b%2B&amp;lt;&#x1F600;'])), objects(' a+b%2B&lt;😀'))
+  assert.deepEqual(withoutUndefined(parsePage(page(['a+b%2B%C3%BC'], '<EncodingType>url</EncodingType>'))), objects('a b+ü'))
+  assert.deepEqual(withoutUndefined(parsePage(page([' a+b%2B&amp;lt;&#x1F600;']))), objects(' a+b%2B&lt;😀'))
 })
 
 test('pages are followed, empty ones too', async (t) => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import * as fc from 'fast-check'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { parseAwsFile } from './aws-file.ts'
 import { findAccess } from './find-access.ts'
 
@@ -51,7 +52,7 @@ test('files give the same however they were saved', async (t) => {
   const windows = (text: string): string => `\ufeff${text.replaceAll('\n', '\r\n')}`
   for (const save of [undefined, windows, (text: string) => Buffer.from(windows(text), 'utf16le')]) {
     const home = await homeWith(t, save)
-    assert.deepEqual(await findAccess({}, { ...home, AWS_PROFILE: 'ci' }), {
+    assert.deepEqual(withoutUndefined(await findAccess({}, { ...home, AWS_PROFILE: 'ci' })), {
       endpoint: 'http://store.example:9000',
       defaultRegion: 'eu-north-1',
       pathStyle: false,
@@ -102,9 +103,12 @@ test('FIPS and dual stack come from variables or the profile, and give way to an
   const home = { ...(await homeWith(t)), AWS_USE_FIPS_ENDPOINT: 'TRUE' }
   await writeFile(join(home.HOME, '.aws/config'), '[default]\nuse_dualstack_endpoint = true\n')
   const anonymous = true
-  assert.deepEqual(await findAccess({ anonymous }, home), { fips: true, dualStack: true, anonymous })
-  assert.deepEqual(await findAccess({ anonymous }, { ...home, AWS_USE_DUALSTACK_ENDPOINT: 'false' }), { fips: true, anonymous })
-  assert.deepEqual(await findAccess({ anonymous, endpoint: 'e' }, home), { endpoint: 'e', anonymous })
+  assert.deepEqual(withoutUndefined(await findAccess({ anonymous }, home)), { fips: true, dualStack: true, anonymous })
+  assert.deepEqual(withoutUndefined(await findAccess({ anonymous }, { ...home, AWS_USE_DUALSTACK_ENDPOINT: 'false' })), {
+    fips: true,
+    anonymous,
+  })
+  assert.deepEqual(withoutUndefined(await findAccess({ anonymous, endpoint: 'e' }, home)), { endpoint: 'e', anonymous })
 })
 
 test('any text is understood, or refused by its line', async () => {

@@ -4,7 +4,7 @@
  * Objects are compared key by key, and `null` removes a key. Arrays and other values are replaced whole. So the documents must not contain
  * `null` themselves. Keys are data: `__proto__` is a key like any other.
  */
-import { isRecord } from './unknown-values.ts'
+import { isRecord } from '../unknown-values.ts'
 
 /** The patch that turns `before` into `after`; undefined if they are equal. */
 export function makePatch(before: unknown, after: unknown): unknown {
