@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { withoutUndefined } from '../core/lib/testing/without-undefined.ts'
 import { OutputFailure } from '../system/failures.ts'
 import { writeOutput, type OutputOptions, type Written } from './output.ts'
 import { asNobody, NOBODY } from './testing/as-nobody.ts'
@@ -220,7 +221,7 @@ test('a mounted file is written to, and stays the one it is', async (context) =>
   fs.writeFileSync(inside, '')
   const { ino } = fs.statSync(outside)
   if (!mount(context, inside, '--bind', outside)) return
-  assert.deepEqual((await write('new', inside)).files, { written: 1, unchanged: 0, removed: 0, changedHere: 0 })
+  assert.deepEqual(withoutUndefined((await write('new', inside)).files), { written: 1, unchanged: 0, removed: 0, changedHere: 0 })
   assert.equal(fs.readFileSync(outside, 'utf8'), 'new')
   assert.deepEqual([fs.statSync(outside).ino, modeOf(outside)], [ino, 0o600])
   await write(treeOf({ 'app.conf': 'from a directory', other: 'x' }), site)

@@ -1,6 +1,7 @@
 /** Records on a cluster whose nodes crash, lose their disks and are parted. */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { gate, pass, until } from '../../../system/testing/test-time.ts'
 import { valueOf } from './record.ts'
@@ -252,7 +253,8 @@ for (const seed of [1, 2, 3, 4]) {
     const copyOf = (name: string, subject: string): unknown =>
       new Map([...bed.of(name).held(subject)!].map(([key, { at: _at, ...record }]) => [key, record]))
     for (const subject of subjects)
-      for (const name of bed.holders(subject)) assert.deepEqual(copyOf(name, subject), copyOf(bed.holders(subject)[0]!, subject))
+      for (const name of bed.holders(subject))
+        assert.deepEqual(withoutUndefined(copyOf(name, subject)), withoutUndefined(copyOf(bed.holders(subject)[0]!, subject)))
     for (const [subject, key] of promised) assert.ok(bed.of(bed.holders(subject)[0]!).held(subject)!.has(key), `${subject} ${key}`)
   })
 }

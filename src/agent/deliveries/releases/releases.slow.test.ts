@@ -3,6 +3,7 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import type { TestContext } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { mount, SampleSource, temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
 import { fail } from '../../../system/errors.ts'
 import { fastDirectory } from '../../transfer/store/testing/store-fixture.ts'
@@ -28,10 +29,10 @@ test('staging leaves current alone; the switch sets a relative link and tells th
   const bed = await bedWith(context, 'v1')
   const [path, previousPath, contentId] = [bed.folderOf('v2'), bed.folderOf('v1'), versionOf('v2').id]
   const staged = { path, files: { written: 2, unchanged: 0, removed: 0, changedHere: 0 } }
-  assert.deepEqual(await bed.stage('v2'), staged)
+  assert.deepEqual(withoutUndefined(await bed.stage('v2')), staged)
   assert.deepEqual([bed.current, bed.calls], ['v1', []])
   const switched = { path, contentId, previousPath, hook: { name: 'restart', exitCode: 0, output: 'deliver', durationMs: 1 } }
-  assert.deepEqual(await bed.switchTo('v2'), switched)
+  assert.deepEqual(withoutUndefined(await bed.switchTo('v2')), switched)
   assert.equal(fs.readlinkSync(bed.at('current')), `releases/${contentId.slice(0, 12)}`)
   assert.deepEqual([await bed.stage('v2'), await bed.switchTo('v2')], [staged, switched])
   assert.deepEqual(bed.calls, [{ deliveryId: 'v2', action: 'deliver', isRelease: true, dest: bed.at(), path, previousPath, contentId }])

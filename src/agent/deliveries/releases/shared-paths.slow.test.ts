@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import type { TreeEntry } from '../../../core/content/tree.ts'
 import { NOBODY } from '../../../outputs/testing/as-nobody.ts'
 import { mount, temporaryDirectory, treeOf } from '../../../outputs/testing/sample-source.ts'
@@ -240,7 +241,7 @@ test("sending the running release again repairs its files, and leaves the hook's
   fs.rmSync(bed.at('current/storage/shop.db'))
   put(bed.at('current/version'), 'edited')
   put(bed.at('current/app.log'), 'started')
-  assert.deepEqual((await release(bed, 'two', 'v1')).files, { written: 2, unchanged: 0, removed: 0, changedHere: 1 })
+  assert.deepEqual(withoutUndefined((await release(bed, 'two', 'v1')).files), { written: 2, unchanged: 0, removed: 0, changedHere: 1 })
   const texts = ['version', 'storage/shop.db', 'config/settings.env', 'app.log'].map((path) => read(bed.at('current', path)))
   assert.deepEqual(texts, ['v1', '', 'password=real', 'started'])
   assert.equal(read(bed.at('rescued', basename(fs.realpathSync(bed.at('current'))), 'version')), 'edited')

@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { gzipSync, zstdCompressSync } from 'node:zlib'
+import { withoutUndefined } from '../../../core/lib/testing/without-undefined.ts'
 import { Random } from '../../../core/lib/random.ts'
 import { casesOf, sampled } from '../../../core/lib/testing/sampling.ts'
 import { temporaryDirectory } from '../../../outputs/testing/sample-source.ts'
@@ -124,7 +125,7 @@ test('a layout keeps its digests, and only whole names count', async (t) => {
     { ...three, digest: digestOf(Buffer.of(1)), annotations: { 'io.containerd.manifest.subject': three!.digest } },
   )
   const set = await readAllWays(t, archive)
-  assert.deepEqual(set.images, [
+  assert.deepEqual(withoutUndefined(set.images), [
     { names: ['docker.io/library/app:1', 'localhost/app:2'], digest: one!.digest },
     { names: [], tags: ['latest'], digest: two!.digest },
     { names: [], digest: three!.digest },
@@ -138,7 +139,7 @@ test('an archive with both lists takes from manifest.json what index.json leaves
   const { config, layers } = sampleImage(['a'])
   const item = { Config: `blobs/sha256/${hexOf(config)}`, RepoTags: ['app:1'], Layers: [`blobs/sha256/${hexOf(gzipSync(layers[0]!))}`] }
   archive.put('manifest.json', [item])
-  assert.deepEqual((await read(t, archive.list(manifest))).images, [{ names: ['app:1'], digest: manifest.digest }])
+  assert.deepEqual(withoutUndefined((await read(t, archive.list(manifest))).images), [{ names: ['app:1'], digest: manifest.digest }])
   assert.equal(documentOf(await read(t, archive.put('index.json', { manifests: null })))['mediaType'], DOCKER_MANIFEST)
 })
 
@@ -153,7 +154,7 @@ test('a complete index stays as it is, and an incomplete one keeps only the plat
   const entries = [{ ...amd.manifest, platform: AMD64 }, { ...arm.manifest, platform: ARM64 }, ...attestations]
   const index = archive.index(entries)
   archive.list(index)
-  assert.deepEqual((await readAllWays(t, archive)).images, [{ names: [], digest: index.digest }])
+  assert.deepEqual(withoutUndefined((await readAllWays(t, archive)).images), [{ names: [], digest: index.digest }])
   archive.remove(arm.layers[1]!)
   const sparse = { schemaVersion: 2, mediaType: OCI_INDEX, manifests: [entries[0], attestations[0]], annotations: { kept: 'yes' } }
   assert.deepEqual(documentOf(await readAllWays(t, archive)), sparse)

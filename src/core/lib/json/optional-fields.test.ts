@@ -14,7 +14,7 @@ test('an object whose fields are all undefined counts as empty', () => {
   assert.deepEqual(unlessEmpty({ a: undefined, b: false }), { b: false })
 })
 
-test('two values are the same data exactly if their copies through JSON are equal', () => {
+test('two values are the same data exactly if their copies through JSON are equal', async () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof({ maxDepth: 3 }, fc.constantFrom(0, 1, '', null, false), fc.array(tie('value'), { maxLength: 2 }), tie('object')),
     object: fc.dictionary(fc.constantFrom('a', '0'), fc.option(tie('value'), { nil: undefined, freq: 2 })),
@@ -22,5 +22,5 @@ test('two values are the same data exactly if their copies through JSON are equa
   const copyOf = (one: unknown): unknown => JSON.parse(JSON.stringify(one))
   const sorted = (one: unknown): string => JSON.stringify(one, ['0', 'a'])
   const agrees = (a: unknown, b: unknown): boolean => isSameData(a, copyOf(a)) && isSameData(a, b) === (sorted(a) === sorted(b))
-  fc.assert(fc.property(value, value, agrees), { seed: 1, numRuns: 2000 })
+  await fc.assert(fc.property(value, value, agrees), { seed: 1, numRuns: 2000 })
 })

@@ -1,4 +1,4 @@
-/** A deep copy without the undefined fields of plain objects, for strict comparisons. A missing field means the same as an undefined one. */
+/** A deep copy without the undefined fields of plain objects. Strict comparisons use it, since such a field counts as missing. */
 export function withoutUndefined(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutUndefined)
   if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value

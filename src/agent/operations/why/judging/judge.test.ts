@@ -295,7 +295,7 @@ const ADVICE: Record<string, [Evidence, RegExp]> = {
     /between s and c failed/,
   ],
   'koffi is missing': [large({ c: { ...ONE_CORE, ...lanes([], { obstacles: [{ peer: 's', reason: 'unsupported' }] }) } }), /koffi.* on c/],
-  'a minor peer has no lanes': [large({ c: ONE_CORE, a: { lanes: undefined as never } }), /Only a faster core on c/],
+  'a minor peer has no lanes': [large({ c: ONE_CORE, a: { lanes: undefined } }), /Only a faster core on c/],
   'the content is too small for lanes': [sampleEvidence({ c: ONE_CORE }), /Only a faster core on c/],
   'all connections to the source were used': [
     sampleEvidence({ s: read({ connectionLimit: 16 }, MS) }),
