@@ -6,6 +6,7 @@ import * as fs from 'node:fs'
 import os from 'node:os'
 import { dirname, join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { withoutUndefined } from '../../../../core/lib/testing/without-undefined.ts'
 import { variation } from '../../../../core/lib/testing/sampling.ts'
 import { partPath } from '../../../../outputs/stage-name.ts'
 import { maxEntriesInMemory } from '../../../../system/memory/directory-memory.ts'
@@ -75,7 +76,7 @@ test(variation('a new version has the id of the whole directory, and the receive
   assert.ok((await bed.fetch(ticket)).receivedBytes < FEW_BYTES)
   const { path } = (await bed.receiver.node.contents.content(contentId))!
   assert.ok(fs.statSync(path).blocks * 512 < FEW_BYTES, 'the store has only the new chunks')
-  assert.deepEqual(await bed.output(contentId), { written: 2, unchanged: FILES - 2, removed: 1, changedHere: 0 })
+  assert.deepEqual(withoutUndefined(await bed.output(contentId)), { written: 2, unchanged: FILES - 2, removed: 1, changedHere: 0 })
   const fresh = await bed.publish(true)
   assert.deepEqual([fresh.contentId, fresh.ticket.swarmId === contentId], [contentId, false])
 })
