@@ -16,7 +16,7 @@ export class ReadOnly {
   readonly #before: Delivered | undefined
   readonly #entries: Entries
   readonly #isRoot: boolean
-  readonly #modes: Map<string, number> = new Map()
+  readonly #opened: Set<string> = new Set()
 
   /** `name` is the destination's name in its parent. A destination that is a root is never made writable. */
   constructor(name: string, before: Delivered | undefined, entries: Entries, isRoot: boolean = false) {
@@ -37,19 +37,22 @@ export class ReadOnly {
 
   /** Makes a directory writable for this user. */
   async open(home: string, directory: Directory): Promise<void> {
-    if (process.geteuid?.() === 0 || this.#modes.has(home) || !this.mayOpen(home)) return
+    if (process.geteuid?.() === 0 || this.#opened.has(home) || !this.mayOpen(home)) return
     const { mode, uid } = await pooled.stat(directory.at('.'))
     if ((mode & MAY_WRITE) !== 0 || !isOwn({ uid })) return
     await pooled.chmod(directory.at('.'), (mode & 0o7777) | MAY_WRITE)
-    this.#modes.set(home, mode & 0o7777)
+    this.#opened.add(home)
   }
 
-  /** Restores the original modes. Also called after a failure. */
+  /** Makes the directories read-only again, also after a failure. Their other bits stay, since the output may have made those stricter. */
   async close(directories: Directories): Promise<void> {
-    for (const [home, mode] of this.#modes) {
-      // The directory may be gone by now.
-      await directories.in(home, (directory) => pooled.chmod(directory.at('.'), mode)).catch(() => undefined)
-    }
-    this.#modes.clear()
+    // A directory may be gone by now.
+    for (const home of this.#opened) await directories.in(home, protect).catch(() => undefined)
+    this.#opened.clear()
   }
+}
+
+async function protect(directory: Directory): Promise<void> {
+  const { mode } = await pooled.stat(directory.at('.'))
+  await pooled.chmod(directory.at('.'), mode & 0o7777 & ~MAY_WRITE)
 }

@@ -328,7 +328,9 @@ export class Commit {
   async #close(directory: Directory, step: Step): Promise<void> {
     try {
       await using handle = await this.#openFound(directory, step, step.action === 'fill' ? O_WRONLY : O_RDONLY)
-      await handle.chmod(closedMode(step)!)
+      // A read-only directory may have been made writable since the plan, and has to stay so.
+      const opened = (await handle.stat()).mode & 0o200
+      await handle.chmod(closedMode(step)! | opened)
     } catch (error) {
       // The plan has refused the entries of other users, unless the order allows that hazard. Some file systems have no modes.
       if (!['EPERM', 'ENOSYS', 'ENOTSUP'].includes(errnoName(error) ?? '')) throw error

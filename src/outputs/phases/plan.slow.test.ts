@@ -123,6 +123,14 @@ test('a read-only folder gives way to a link, and stays read-only where it is sp
   assert.equal(deliver({ index: 'v2' }).files?.removed, 2, 'the spared file goes with a later order')
 })
 
+test('a read-only folder that the source closes to other users gets its new files in the same delivery', onlyRoot, (context) => {
+  for (const mode of [0o700, 0o500]) {
+    const { site, deliver } = makeSite(context, { keys: { directory: 0o555 }, 'keys/old': 'v1' })
+    assert.equal(deliver({ keys: { directory: mode }, 'keys/new': 'v2' }).files?.written, 1)
+    assert.deepEqual([fs.readdirSync(join(site, 'keys')), modeOf(join(site, 'keys'))], [['new'], mode])
+  }
+})
+
 test('a read-only folder of the machine is written into only if the source has it read-only too', onlyRoot, (context) => {
   const { site, deliver, assertRefused } = makeSite(context, {})
   fs.mkdirSync(join(site, 'modules'), 0o555)
