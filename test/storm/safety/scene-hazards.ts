@@ -11,13 +11,15 @@ export function hazardsIn(situation: Situation): string[] {
     .map(([path, entry]) => ({
       author: authorOf(path, entry),
       isCovered: isCovered(path, entry),
+      isInTheWay: tree.get(path.slice(top.length + 1))?.kind === 'directory',
       isSent: (tree.get(path.slice(top.length + 1))?.kind ?? 'directory') !== 'directory',
     }))
   const covered = files.filter((file) => file.isCovered)
   const doomed = covered.filter(({ isSent, author }) => !isSent && (isDeleting || isReplacing || author !== 'machine'))
   const isKnown = files.some(({ author }) => author === 'source')
   const found = {
-    'source-empty': doomed.length > 0 && [...tree.values()].every(({ kind }) => kind === 'directory'),
+    'source-empty':
+      (doomed.length > 0 || covered.some(({ isInTheWay }) => isInTheWay)) && [...tree.values()].every(({ kind }) => kind === 'directory'),
     'delete-removes-most': (isDeleting || isReplacing) && !isKnown && 2 * doomed.length > covered.length,
     'other-source': !isDeleting && doomed.some(({ author }) => author === 'other source'),
     'dest-not-writable': obstaclesIn(situation).length > 0,
