@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fail, serialiseError } from '../../../system/errors.ts'
+import type { DeliveryInfo } from '../../../agent/deliveries/orders/delivery-info.ts'
 import { placedFiles, preview, receipt, type Receipt } from '../../../agent/deliveries/orders/receipt-fields.ts'
 import { overSsh } from './ssh-events.ts'
 
@@ -16,4 +17,11 @@ test("a relayed host that times out names the command's timeout, although its cl
   const [rest, whole] = [882, 2000].map((timeoutMs) => serialiseError(fail('delivery-timeout', { timeoutMs, have: 1, total: 2 })))
   const event = { event: 'receipt', id: 'send-1', receipt: { member: 'web1', error: rest } as Receipt } as const
   assert.deepEqual(overSsh(event, { origin: 'operator', timeoutMs: 2000, wayOf: () => 'relay' }).receipt.error, whole)
+})
+
+test('a delivery of the direct way has no coordinator, and names this machine as its origin', () => {
+  const target = { source: '/app', name: 'app', selector: 'all', dest: 'app' }
+  const delivery = { id: 'send-1', state: 'running', origin: undefined, ...target, createdAt: 0, timeoutMs: 0, sentBytes: 0, members: [] }
+  const event = { event: 'started', delivery: delivery as DeliveryInfo } as const
+  assert.equal(overSsh(event, { origin: 'operator', wayOf: () => 'direct' }).delivery.origin, 'operator')
 })

@@ -2,6 +2,7 @@
  * The events of a delivery with `--ssh`, whichever ways its hosts take. They are those of an agent's delivery, with the field `sshWay` in
  * the delivery and in each receipt. Their times count from the command's start.
  */
+import { defined } from '../../../core/lib/json/optional-fields.ts'
 import { deserialiseError, type ErrorBody } from '../../../system/errors.ts'
 import type { DeliveryEvent, DeliveryInfo, Receipt } from '../../../agent/deliveries/orders/delivery-info.ts'
 
@@ -40,7 +41,7 @@ export function overSsh<Event extends DeliveryEvent>(event: Event, command: SshC
   const members = rest.members.map((one) => (one.receipt === undefined ? one : { ...one, receipt: shownReceipt(one.receipt, command) }))
   const [way, otherWay] = new Set(members.flatMap(({ name }) => wayOf(name) ?? []))
   const delivery: SshDelivery = {
-    ...{ id, state, origin, ...rest, createdAt: STARTED_AT, timeoutMs: timeoutMs ?? rest.timeoutMs, members },
+    ...{ id, state, origin, ...defined(rest), createdAt: STARTED_AT, timeoutMs: timeoutMs ?? rest.timeoutMs, members },
     sshWay: way && (otherWay === undefined ? way : 'both'),
   }
   return { ...event, delivery }
