@@ -16,8 +16,10 @@ for (const kind of ['plain', 'secured'] as const) {
     const seed = await cluster.start('s', { flags: [...FLAGS, '--seed'], ...(await directoryOf('s', 'seed')) })
     const member = await cluster.start('m', { flags: FLAGS, join: [seed], ...(await directoryOf('m', 'node')) })
     await cluster.joined(seed, member)
+    // A member of a secured cluster needs the thread once, to tell a seed its signing key.
+    if (secured) await until('the thread rests after that call', () => lastStep(member) === 'rests')
     await Promise.all([member.metrics(), member.contents(), member.api('GET', '/health')])
-    assert.equal(lastStep(member), undefined)
+    assert.equal(member.logged(THREAD).length, secured ? ['starts', 'ends', 'rests'].length : 0)
 
     const deliver = async (name: string): Promise<void> => {
       const bytes = sampleBytes(name, 300 * KIB)
