@@ -153,7 +153,9 @@ test(variation('Prometheus and three agents'), WITH_PROMETHEUS, async (all) => {
     const answers = async ({ expr, legendFormat = '', panel }: (typeof targets)[number]): Promise<void> => {
       const samples = await ask(filled(expr))
       assert.notDeepEqual(samples, [], `${panel.title}: ${expr}`)
-      for (const label of legendFormat.match(/(?<=\{\{)\w+/g) ?? []) assert.ok(label in samples[0]!.metric, `${panel.title}: ${label}`)
+      // Prometheus scrapes without a token here, so it must not learn the names of upstreams.
+      for (const label of legendFormat.match(/(?<=\{\{)\w+/g) ?? [])
+        assert.equal(label in samples[0]!.metric, label !== 'upstream', `${panel.title}: ${label}`)
     }
     for (const { query } of dashboard.templating.list.filter(({ type }) => type === 'query')) {
       const [, selector = '', label = ''] = /^label_values\((.*), (\w+)\)$/.exec(filled(query)) ?? []
