@@ -120,7 +120,7 @@ test('deliveries', NEEDS, async (t) => {
       await machines.run('echo again > site/index.html')
       await until('the second one is', () => watching.printed().split('3 of 3').length > 2)
     },
-    '--priority low': ({ text }) => machines.run(`cp app.tar dataset.tar; cp app.tar fix.tar\n${text}`),
+    '--priority low': ({ text }) => machines.run(`cat app.tar check.sh > dataset.tar; cat check.sh app.tar > fix.tar\n${text}`),
     'upload-rate:': ({ text }) => machines.run(`polycast rate --upload ${/".*"/.exec(text)![0]}; polycast rate --upload 0 --offsite 0`),
     'polycast get': ({ text }) =>
       machines.run(`on web1 busybox httpd -p 8000; polycast send app.tar --to name=web1; polycast name set app:latest app.tar; mkdir got; cd got
