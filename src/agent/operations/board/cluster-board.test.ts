@@ -50,7 +50,8 @@ test('with 1,000 nodes with long names, the changes of a second are under 20 kB,
     await viewer.look(focus)
     assert.ok(viewer.bytes < 20_000, `${viewer.bytes} bytes in second ${second}`)
   }
-  assert.deepEqual(withoutUndefined(viewer.board), (await viewer.source.update(focus, 'of another run of the agent')).board)
+  const { board } = await viewer.source.update(focus, 'of another run of the agent')
+  assert.deepEqual(withoutUndefined(viewer.board), withoutUndefined(board))
 })
 
 test('when the only delivery has ended, an update has a few bytes, and the list does not read the delivery again', async () => {

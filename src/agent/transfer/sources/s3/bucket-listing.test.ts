@@ -26,7 +26,7 @@ async function keysOf(t: TestContext, pages: Record<string, string>): Promise<st
 }
 
 test('keys are decoded only where the store says that it has encoded them', () => {
-  const objects = (key: string): unknown => ({ objects: [{ key, bytes: 3, etag: 'e', modifiedAt: 0 }], token: undefined })
+  const objects = (key: string): unknown => ({ objects: [{ key, bytes: 3, etag: 'e', modifiedAt: 0 }] })
   assert.deepEqual(withoutUndefined(parsePage(page(['a+b%2B%C3%BC'], '<EncodingType>url</EncodingType>'))), objects('a b+ü'))
   assert.deepEqual(withoutUndefined(parsePage(page([' a+b%2B&amp;lt;&#x1F600;']))), objects(' a+b%2B&lt;😀'))
 })
