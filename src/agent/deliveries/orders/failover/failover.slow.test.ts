@@ -51,7 +51,8 @@ for (const others of [SEEDS, ['seed1'], []]) {
     assert.deepEqual(await bed.delivered('web2', 'f'), bytes)
     await bed.shown('web1', 'd1', () => events.at(-1)?.event === 'done')
     assert.equal(events.filter(({ event }) => event === 'receipt').length, 2)
-    for (const name of bed.services.keys()) assert.deepEqual(withoutUndefined(await bed.of(name).cluster.list()), [info], name)
+    for (const name of bed.services.keys())
+      assert.deepEqual(withoutUndefined(await bed.of(name).cluster.list()), [withoutUndefined(info)], name)
   })
 }
 

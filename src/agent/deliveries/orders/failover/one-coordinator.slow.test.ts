@@ -73,7 +73,8 @@ test('with three seeds partitioned 2 to 1, a rollout continues on one side and h
   bed.cluster.part()
   const info = await bed.shown('seed1', id, ({ state }) => state === 'partial')
   await passMinutes(bed, 1)
-  for (const name of bed.services.keys()) assert.deepEqual(withoutUndefined(await bed.of(name).cluster.show(id)), info, name)
+  for (const name of bed.services.keys())
+    assert.deepEqual(withoutUndefined(await bed.of(name).cluster.show(id)), withoutUndefined(info), name)
   assert.deepEqual(site.runs, IN_TURN.slice(0, 2))
 })
 
