@@ -124,8 +124,9 @@ async function pullAll(
   samples: readonly Sample[],
 ): Promise<{ outcomes: Record<string, Outcome>; origins: Record<string, string | undefined>; mirrored: string[] }> {
   const start = host.said('registries').length
-  const pulls = await Promise.all(
-    samples.flatMap(({ title, name, engines }) =>
+  // The samples take turns. All pulls at once could keep the registries from accepting the mirror's connection within its 2 s.
+  const pulls = await Array.fromAsync(samples, ({ title, name, engines }) =>
+    Promise.all(
       engines.map(async (engine) => ({
         key: `${engine}: ${title}`,
         engine,
@@ -142,7 +143,7 @@ async function pullAll(
     .split('\n')
     .map((line) => line.split(' '))
   const result: Awaited<ReturnType<typeof pullAll>> = { outcomes: {}, origins: {}, mirrored: [] }
-  for (const { key, engine, repository, code, said } of pulls) {
+  for (const { key, engine, repository, code, said } of pulls.flat()) {
     const own = requests.filter(([, target]) => target?.includes(`/${repository}/`))
     const blobs = own.filter(([, target, status]) => target?.includes('/blobs/') && status === '200')
     const digest = /sha256:\w+/.exec(lists[engine]?.find((line) => line.includes(`/${repository}:1 `)) ?? '')?.[0]
