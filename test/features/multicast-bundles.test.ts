@@ -110,23 +110,24 @@ test('a late reader gets the arrival time of each datagram', { skip }, async (t)
   })
   assert.ok(socket.beginReading())
   const sent: [from: number, to: number][] = []
-  for (let number = 0; number < 3; number++) {
+  for (let number = 0; number < 4; number++) {
     const from = performance.now()
     sender.socket.queue(datagram(number))
     assert.ok(sender.socket.flush())
     sent.push([from, performance.now()])
     await new Promise((resolve) => setTimeout(resolve, 20))
   }
-  assert.equal(socket.read(), 3)
+  assert.equal(socket.read(), 4)
   const readAt = performance.now()
   // On this interface a datagram has arrived when its send call returns. The gaps between arrivals do not depend on when they were read.
   const isRight = arrivals.map((at, number) => {
-    if (number === 0) return at >= sent[0]![0] && at <= readAt
+    // Linux turns time stamps on a moment after a socket asks for them, so the first datagram may have the time of the reading.
+    if (number < 2) return at >= sent[0]![0] && at <= readAt
     const apartMs = at - arrivals[number - 1]!
     const [[from, to], [nextFrom, nextTo]] = [sent[number - 1]!, sent[number]!]
     return apartMs > nextFrom - to - CLOCK_MS && apartMs < nextTo - from + CLOCK_MS
   })
-  assert.deepEqual(isRight, [true, true, true], `came at ${arrivals.join()}, sent at ${sent.join(' ')}`)
+  assert.deepEqual(isRight, [true, true, true, true], `came at ${arrivals.join()}, sent at ${sent.join(' ')}`)
 })
 
 test('datagrams sent before reading ends, or unread at a close, do no harm', { skip }, async (t) => {
