@@ -35,6 +35,7 @@ export async function completeLedger(directory: string): Promise<void> {
     if (t === 'inbound-receipt') record.endedAt ??= fill(arrivals.get(id) ?? 0)
     return record
   }
-  await RecordLog.look(path, complete)
+  // One change decides, and a long ledger takes seconds to parse.
+  await RecordLog.look(path, (text) => changes === 0 && complete(text))
   if (changes > 0) await Ledger.convert(path, complete)
 }
