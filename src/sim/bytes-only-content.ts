@@ -7,11 +7,12 @@
  */
 import type { ContentView, ManifestParts } from '../core/swarm/content-view.ts'
 import type { ManifestPart } from '../core/swarm/frames.ts'
-import { runChunksFor } from '../core/swarm/geometry.ts'
+import { runChunksFor, strideRunsFor } from '../core/swarm/geometry.ts'
 
 export interface ContentOptions {
   readonly contentBytes: number
   readonly chunkBytes: number
+  readonly isLive?: boolean
   /** The receivers. Only their number is used. */
   readonly peers: readonly unknown[]
   /** The rate at which the source feeds the origin. Without it, the origin has the whole content at the start. */
@@ -37,6 +38,7 @@ export function isWrong(payload: Uint8Array): boolean {
 
 export class BytesOnlyContent implements ContentView {
   readonly runChunks: number
+  readonly strideRuns: number
   /** The number of chunks in the whole content. */
   readonly chunks: number
   knownChunks: number
@@ -54,7 +56,9 @@ export class BytesOnlyContent implements ContentView {
     this.#isSealed = !this.#isGrowing
     this.knownChunks = isOrigin && !this.#isGrowing ? this.chunks : 0
     // Only the origin knows the number of peers. The others learn the length of a run from their plan.
-    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes, isOrigin ? options.peers.length : undefined)
+    const peers = isOrigin ? options.peers.length : undefined
+    this.runChunks = runChunksFor(options.contentBytes, options.chunkBytes, peers)
+    this.strideRuns = options.isLive === true ? 1 : strideRunsFor(options.contentBytes, this.runChunks * options.chunkBytes, peers)
   }
 
   get isComplete(): boolean {

@@ -1,5 +1,6 @@
 /** Runs one swarm scenario. The result has its figures, which are exact for its seed, and its violations. F is the size of the content. */
 import { OUTBOUND_SCENARIOS } from './outbound-scenarios.ts'
+import { QUIET_SCENARIOS } from './quiet-scenarios.ts'
 import { rounded, type Figures, type Outcome, type Runnable, exceeded, runnables } from './scenario.ts'
 import { STRAGGLER_SCENARIOS } from './straggler-scenarios.ts'
 import { SCENARIOS, type Scenario } from './swarm-scenarios.ts'
@@ -9,14 +10,17 @@ import { SwarmWorld } from './swarm-world.ts'
 /** The scenarios as `main.ts` runs them. */
 export const SWARM_RUNNABLES: readonly Runnable[] = runnables(
   'swarm',
-  [...SCENARIOS, ...UNEVEN_SCENARIOS, ...STRAGGLER_SCENARIOS, ...OUTBOUND_SCENARIOS],
+  [...SCENARIOS, ...UNEVEN_SCENARIOS, ...STRAGGLER_SCENARIOS, ...QUIET_SCENARIOS, ...OUTBOUND_SCENARIOS],
   simulate,
   describe,
 )
 
 export function simulate(scenario: Scenario, seed: string): Outcome {
-  const { options, boundMs, within, originAtMost, siteLinkAtMost, isMesh, counted, befall } = scenario
+  const { options, boundMs, within, originAtMost, siteLinkAtMost, isMesh, quietAt, counted, befall } = scenario
   const world = new SwarmWorld({ ...options, seed })
+  let loudShare = quietAt === undefined ? 0 : 1
+  if (quietAt !== undefined)
+    world.network.at(quietAt, () => (loudShare = world.hosts.filter(({ peer }) => !peer.isQuiet).length / world.hosts.length))
   befall(world, boundMs)
   world.run(within * boundMs)
   const hosts = world.hosts.slice(1).filter((_, peer) => counted(peer))
@@ -49,6 +53,7 @@ export function simulate(scenario: Scenario, seed: string): Outcome {
     ...exceeded([
       ['F that the origin sent', figures['originSent'], originAtMost],
       ['F on the busiest site link', figures['siteLink'], siteLinkAtMost],
+      ['of the peers that are not quiet', loudShare, 0.1],
     ]),
   ]
   if (isMesh === !world.hosts[0]!.tracker!.isMesh) violations.push(isMesh ? 'the trees did not become a mesh' : 'the trees became a mesh')

@@ -162,6 +162,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
       originAddress: this.address,
       originZone: this.zone,
       runChunks: this.content.runChunks,
+      strideRuns: this.content.strideRuns,
       runBytes: this.content.runChunks * this.world.options.chunkBytes,
       isLive: this.world.options.isLive === true,
       canMesh: true,

@@ -17,6 +17,8 @@ export interface Scenario {
   readonly siteLinkAtMost?: number
   /** Whether the trees must have become a mesh in the end, or must not. */
   readonly isMesh?: boolean
+  /** A time at which nine in ten peers must be in quiet mode, ms. */
+  readonly quietAt?: number
   /** Peers whose times count. */
   readonly counted: (peer: number) => boolean
   /** Schedules the faults. */

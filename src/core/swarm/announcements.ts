@@ -21,6 +21,8 @@ const MAX_ROOT_PAUSE_MS = 2000
 const ANNOUNCE_PAUSE_MS = 50
 /** While multicast brings everything, neighbours are told this many times less often, since they get the same chunks anyway. */
 export const HELD_TIMES = 8
+/** In quiet mode, neighbours are told this many times less often. */
+const QUIET_TIMES = 10
 const MAX_REPORTED = 32
 
 export class Announcements {
@@ -98,9 +100,9 @@ export class Announcements {
 
   /** Sends the batch to all neighbours. The first batches come quickly, because a small content is over before one normal interval. */
   tellEveryone(now: number): void {
-    const { timers, limits, pace } = this.#state
-    const youngMs = Math.max(limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
-    const times = Math.max(pace.slowness, this.#state.heldFrom === 0 ? HELD_TIMES : 1)
+    const { timers, limits, pace, isQuiet, strideRuns } = this.#state
+    const youngMs = isQuiet ? Infinity : Math.max(strideRuns * limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
+    const times = Math.max(pace.slowness, this.#state.heldFrom === 0 ? HELD_TIMES : isQuiet ? QUIET_TIMES : 1)
     timers.set('have', now + Math.min(limits.haveIntervalMs * times, MAX_ANNOUNCE_PAUSE_MS, youngMs))
     if (this.#log.length === 0) return
     this.#tellThese(this.#state.neighbours.values())

@@ -13,6 +13,8 @@ export interface ContentView {
   readonly isComplete: boolean
   /** Chunks per run, as this node computes it without a plan. */
   readonly runChunks: number
+  /** Runs per stride, likewise. */
+  readonly strideRuns: number
   /** Total length of `count` known chunks from `first` on. */
   rangeBytes(first: number, count: number): number
   /** The first chunk of the range whose bytes do not match the manifest, or -1. */

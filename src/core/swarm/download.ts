@@ -101,15 +101,22 @@ export class Downloads {
   }
 
   /** Chunks came from a neighbour, new or not. */
-  arrived(neighbour: Neighbour, firstChunk: number, bytes: number, now: number): void {
+  arrived(neighbour: Neighbour, firstChunk: number, count: number, now: number): void {
     const state = this.#state
-    const run = Math.floor(firstChunk / state.runChunks)
-    this.#suppliers.rate.add(bytes, now)
+    const firstRun = Math.floor(firstChunk / state.runChunks)
+    const endRun = Math.ceil((firstChunk + count) / state.runChunks)
+    this.#suppliers.rate.add(state.content.rangeBytes(firstChunk, count), now)
     this.#suppliers.arrivedAt = now
     neighbour.received(now)
-    if (!state.hasRun(run)) return
+    const whole: number[] = []
+    for (let run = firstRun; run < endRun; run++) if (state.hasRun(run)) whole.push(run)
+    if (whole.length > 0) state.pace.arrived(now, whole.length)
+    for (const run of whole) this.#runArrived(neighbour, run, now)
+  }
+
+  #runArrived(neighbour: Neighbour, run: number, now: number): void {
+    const state = this.#state
     if (this.#withheld.size > 0) this.#withheld.delete(run)
-    state.pace.arrived(now)
     const askedAt = neighbour.outstanding.get(run)
     const answer = askedAt === undefined ? undefined : this.#suppliers.answered(neighbour, now - askedAt, state.runBytes(run), now)
     if (answer !== undefined) this.pulledRuns++

@@ -60,8 +60,12 @@ const plan: fc.Arbitrary<Control> = fc
     fc.array(fc.integer({ min: -1, max: 5 }), { minLength: 1, maxLength: MAX_STRIPES }),
     fc.array(record({ id, address: id, isOrigin: fc.boolean() }), { minLength: 6, maxLength: 10 }),
     fc.option(record({ remote: fc.array(fc.nat(9)), gateways: fc.array(fc.nat(9)), isGateway: fc.boolean(), isSparing: fc.boolean() })),
+    fc.option(fc.integer({ min: 1, max: 255 })),
   )
-  .map(([run, parents, peers, mesh]) => ({ type: 'plan', runChunks: run, stripes: parents.length, parents, peers, ...(mesh && { mesh }) }))
+  .map(([run, parents, peers, mesh, strideRuns]) => ({
+    ...{ type: 'plan' as const, runChunks: run, stripes: parents.length, parents, peers },
+    ...(mesh ? { mesh } : strideRuns !== null && strideRuns * run <= 65536 && { strideRuns }),
+  }))
 
 const CONTROL: { readonly [Type in Control['type']]: fc.Arbitrary<Control> } = {
   open: fc.uint8Array({ minLength: 32, maxLength: 32 }).map((swarmId) => ({ type: 'open', swarmId })),
@@ -377,6 +381,7 @@ test('a field beyond its limit is refused and reported', () => {
     [{ type: 'subscribe', runChunks: 65537, stripes: 4, mask: 1, manifestFrom: -1 }, /impossible geometry/],
     [{ type: 'subscribe', runChunks: 1, stripes: 33, mask: 1, manifestFrom: -1 }, /impossible geometry/],
     [{ type: 'plan', runChunks: 1, stripes: 0, parents: [], peers: [] }, /impossible geometry/],
+    [{ type: 'plan', runChunks: 1, strideRuns: 0, stripes: 1, parents: [-1], peers: [] }, /impossible stride/],
     [{ type: 'plan', runChunks: 1, stripes: 1, parents: [0], peers: [] }, /names a parent it does not list/],
     [{ type: 'data', firstChunk: 0, count: 0, payload: new Uint8Array(1) }, /of no chunk/],
     [{ type: 'close', reason: 'x'.repeat(MAX_REASON_BYTES + 1) }, /ends before its fields do/],

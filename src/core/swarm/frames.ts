@@ -91,8 +91,9 @@ export interface ManifestPart {
 
 export interface PlanMessage {
   readonly type: 'plan'
-  /** Chunks of one relay unit; unit u travels in stripe u mod `stripes`. */
+  /** The chunks of a run, and the runs of a stride, which are 1 if not given. Stride u travels in stripe u mod `stripes`. */
   readonly runChunks: number
+  readonly strideRuns?: number
   readonly stripes: number
   /** Per stripe, the index into `peers` of the parent, or -1 for none. */
   readonly parents: readonly number[]
@@ -290,6 +291,7 @@ function encodeBody(message: Exclude<SwarmMessage, { type: 'data' }>): Uint8Arra
         out.text(peer.address)
         out.u8(peer.isOrigin ? 1 : 0)
       })
+      if (message.strideRuns !== undefined) out.u8(message.strideRuns)
       if (message.mesh === undefined) break
       writeList(out, message.mesh.remote, (index) => out.u8(index))
       writeList(out, message.mesh.gateways, (index) => out.u8(index))
@@ -418,6 +420,12 @@ function readPlan(input: Reader): PlanMessage | WireError {
   if (parents.some((parent) => parent >= peers.length)) return wireError('disconnect', 'a plan that names a parent it does not list')
   const plan = { type: 'plan', runChunks, stripes, parents, peers } as const
   if (input.remaining === 0) return plan
+  if (input.remaining === 1) {
+    const strideRuns = input.u8()
+    return isGeometry(strideRuns * runChunks, stripes)
+      ? { ...plan, strideRuns }
+      : wireError('disconnect', 'a plan with an impossible stride')
+  }
   const indices = (): number[] => readList(input, MAX_PEERS, () => input.u8())
   return { ...plan, mesh: { remote: indices(), gateways: indices(), isGateway: readFlag(input), isSparing: readFlag(input) } }
 }

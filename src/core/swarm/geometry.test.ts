@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { averageChunkBytes, MAX_CHUNK_FACTOR } from '../content/chunk-size.ts'
 import { DATA_PREAMBLE_BYTES, MAX_DATA_BODY_BYTES } from './frames.ts'
-import { runChunksFor } from './geometry.ts'
+import { runChunksFor, strideRunsFor } from './geometry.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -55,4 +55,13 @@ test('a run of the longest chunks fits a frame, however long the content is', ()
       `${total} bytes`,
     )
   }
+})
+
+test('a stride has up to 8 runs and 2 MiB, and a single run in a small content or among many peers', () => {
+  assert.equal(strideRunsFor(256e6, 256 * KIB, 8), 8)
+  assert.equal(strideRunsFor(64e6, 128 * KIB, 16), 4)
+  assert.equal(strideRunsFor(4e9, 1024 * KIB, 1000), 2)
+  assert.equal(strideRunsFor(400e9, 4096 * KIB, 4), 1)
+  assert.equal(strideRunsFor(4e6, 32 * KIB, 8), 1)
+  assert.equal(strideRunsFor(32e6, 32 * KIB, 10_000), 1)
 })

@@ -8,6 +8,7 @@ import type { Ranges } from './ranges.ts'
 
 /** A subscription as the neighbour stated it, in its own geometry. */
 export interface Subscription {
+  /** The chunks of a stride. */
   readonly runChunks: number
   readonly stripes: number
   readonly mask: number
@@ -76,6 +77,8 @@ export class Neighbour {
 
   /** The mask that we last subscribed with. */
   mask = 0
+  /** That subscription was for another stride. */
+  isStale = false
   /** Chunks that the neighbour does not push to us: it has withheld or claimed them, or we have cancelled them there. */
   readonly leftOut: Bitfield = new Bitfield(0)
   /** When the neighbour was first seen to have a run that it should and may push, ms. */

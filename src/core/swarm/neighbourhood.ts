@@ -29,6 +29,8 @@ export class Neighbourhood {
   #local: ReadonlySet<string> | undefined
   /** The number of supplied neighbours. */
   #supplied = 0
+  /** The plan's further neighbours that are not dialled yet. */
+  #further: NamedPeer[] = []
 
   /** @param left called when a neighbour has been removed */
   constructor(state: PeerState, announcements: Announcements, left: (neighbour: Neighbour, now: number) => void) {
@@ -117,7 +119,7 @@ export class Neighbourhood {
 
   // ---- connecting ----
 
-  /** Connects to the peers that the plan names. */
+  /** Connects to the parents that the plan names. Its other peers wait for `dialFurther`. */
   follow(plan: PlanMessage, now: number): void {
     const state = this.#state
     const before = [...state.neighbours.values()].filter(({ id }) => this.#contacts.isPlanned(id))
@@ -130,20 +132,28 @@ export class Neighbourhood {
       if (isFirstMesh) neighbour.beginMesh()
     }
     if (isFirstMesh) for (const neighbour of before) if (!this.#contacts.isPlanned(neighbour.id)) this.#dismiss(neighbour, now)
+    this.#further = []
     for (const peer of plan.peers) {
       if (peer.id === state.options.id || this.#contacts.isBanned(peer.id, now)) continue
       const neighbour = state.neighbours.get(peer.id)
       if (neighbour === undefined) {
         // A thousand peers would mean a thousand connections at the origin. Only its children connect now, and the machines of a site's
         // mesh, which has none. Others do when they must.
-        const isNeeded =
-          !peer.isOrigin || state.parents.includes(peer.id) || (state.isOutbound && mesh !== undefined && peer === plan.peers[0])
-        if (isNeeded) state.emit({ type: 'connect', id: peer.id, address: peer.address })
+        const isParent =
+          state.parents.includes(peer.id) || (peer.isOrigin && state.isOutbound && mesh !== undefined && peer === plan.peers[0])
+        if (isParent) state.emit({ type: 'connect', id: peer.id, address: peer.address })
+        else if (!peer.isOrigin) this.#further.push(peer)
       } else if (peer.isOrigin && !neighbour.isOrigin) {
         state.availability.remove(neighbour.announced, state.contentEnd())
         neighbour.isOrigin = true
       }
     }
+  }
+
+  /** Connects to the plan's further neighbours, once for each plan. */
+  dialFurther(now: number): void {
+    for (const { id, address } of this.#further.splice(0))
+      if (!this.#state.neighbours.has(id) && !this.#contacts.isBanned(id, now)) this.#state.emit({ type: 'connect', id, address })
   }
 
   /** A neighbour that the plan does not name is judged by its subnet, unless this peer has a zone. */

@@ -67,11 +67,11 @@ export class Pace {
     this.#metAt ??= now
   }
 
-  /** A run has come. */
-  arrived(now: number): void {
+  /** Some runs have come in one frame. */
+  arrived(now: number, runs: number = 1): void {
     this.begun(now)
     this.hasArrivals = true
-    this.#arrivals.note(1, now)
+    this.#arrivals.note(runs, now)
   }
 
   /** A neighbour announced this many runs that no peer was known to have. */

@@ -24,6 +24,7 @@ const FOLDER = new URL('../../../src/core/swarm/testdata/', import.meta.url)
 
 /** A content of equal chunks; a payload or a part of the manifest is right when its first byte is 0. */
 class ScriptedContent implements ContentView {
+  readonly strideRuns = 1
   readonly runChunks: number
   knownChunks: number
   isComplete: boolean

@@ -32,8 +32,14 @@ export class PeerState {
   readonly neighbours: Map<string, Neighbour> = new Map()
   readonly timers: Timers<TimerName> = new Timers()
   readonly pace: Pace = new Pace()
+  /** Whether the peer is in quiet mode, as of the last tick (`trees/quiet-mode.ts`). */
+  isQuiet = false
   /** Chunks of one relay unit. */
   runChunks: number
+  /** Consecutive runs that travel in the same stripe. */
+  strideRuns: number
+  /** The runs of the frame that was sent last. */
+  frameRuns = 1
   availability: Availability
   stripes = 1
   /** Per stripe the planned parent's id; empty before there is a plan. */
@@ -70,6 +76,7 @@ export class PeerState {
     this.isOutbound = isOutboundAddress(options.address)
     this.have = have
     this.runChunks = options.content.runChunks
+    this.strideRuns = options.content.strideRuns
     this.availability = new Availability(this.runChunks)
   }
 
@@ -112,7 +119,7 @@ export class PeerState {
   }
 
   stripeOf(run: number): number {
-    return run % this.stripes
+    return Math.floor(run / this.strideRuns) % this.stripes
   }
 
   /** The parent of a stripe, if it is connected. */

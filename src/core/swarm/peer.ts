@@ -19,9 +19,11 @@ import { Bitfield } from '../lib/bitfield.ts'
 import { Announcements, HELD_TIMES } from './announcements.ts'
 import { Availability } from './availability.ts'
 import { Downloads } from './download.ts'
+import { FrameLength } from './frame-length.ts'
 import type { PlanMessage, SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import { HandOut, withhold } from './trees/hand-out.ts'
+import { QuietMode } from './trees/quiet-mode.ts'
 import { SilentNeighbours } from './trees/silent-neighbours.ts'
 import { TreeFetching } from './trees/tree-fetching.ts'
 import { TreeReporting } from './trees/tree-reporting.ts'
@@ -42,6 +44,8 @@ import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './u
 
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
+/** In quiet mode it grows by this factor. */
+const QUIET_TICK_TIMES = 2.5
 /** A mesh sends runs in parts, of which this many fill the uplink. A whole run would block a thin one. */
 const UPLINK_PARTS = 4
 /** A complete receiver rests after this long without an input. Its timers then run only once in `REST_MS`. */
@@ -60,6 +64,8 @@ export class SwarmPeer {
   readonly #withheld: WithheldRuns
   readonly #silence: SilentNeighbours
   readonly #manifest: ManifestExchange
+  readonly #quiet: QuietMode
+  readonly #frames: FrameLength = new FrameLength()
   /** The origin hands out its chunks with `#handOut` while there are trees, and with `#seeding` in a mesh. */
   #handOut: HandOut | undefined
   #seeding: SuperSeeding | undefined
@@ -88,6 +94,7 @@ export class SwarmPeer {
     this.#suppliers = new Suppliers(state, now)
     this.#withheld = new WithheldRuns(state)
     this.#silence = new SilentNeighbours(state)
+    this.#quiet = new QuietMode(state)
     this.#useTrees(now)
     this.#announcements = new Announcements(state, now)
     this.#neighbourhood = new Neighbourhood(state, this.#announcements, (neighbour, at) => this.#left(neighbour, at))
@@ -104,6 +111,11 @@ export class SwarmPeer {
   /** Chunks of one relay unit, by the plan where there is one. */
   get runChunks(): number {
     return this.#state.runChunks
+  }
+
+  /** Chunks of one stride, which is the longest frame. */
+  get strideChunks(): number {
+    return this.runChunks * this.#state.strideRuns
   }
 
   get limits(): PeerLimits {
@@ -140,6 +152,11 @@ export class SwarmPeer {
     return this.#state.pace.stretch
   }
 
+  /** See `trees/quiet-mode.ts`. */
+  get isQuiet(): boolean {
+    return this.#state.isQuiet
+  }
+
   get isMesh(): boolean {
     return this.#state.strategy.fetching instanceof MeshFetching
   }
@@ -150,9 +167,9 @@ export class SwarmPeer {
   }
 
   /** At the origin: its part of the `OriginLoad` that the driver gives the tracker. */
-  get load(): Pick<OriginLoad, 'cpuWaitMs' | 'haveBytes' | 'isHeldUp'> {
+  get load(): Pick<OriginLoad, 'cpuWaitMs' | 'haveBytes' | 'isHeldUp' | 'frameRuns'> {
     const isHeldUp = !this.isMesh && this.unsentChunks > HELD_UP_RUNS * this.runChunks
-    return { cpuWaitMs: this.#timerLagMs, haveBytes: this.#haveBytes, isHeldUp }
+    return { cpuWaitMs: this.#timerLagMs, haveBytes: this.#haveBytes, isHeldUp, frameRuns: this.#state.frameRuns }
   }
 
   get isDone(): boolean {
@@ -225,7 +242,10 @@ export class SwarmPeer {
   }
 
   handleTimeout(now: number): void {
-    if (this.options.isOrigin) this.#timerLagMs += (Math.max(0, now - this.nextDeadline()) - this.#timerLagMs) / 8
+    if (this.options.isOrigin) {
+      this.#timerLagMs += (Math.max(0, now - this.nextDeadline()) - this.#timerLagMs) / 8
+      this.#frames.waited(this.#timerLagMs, now)
+    }
     for (;;) {
       const name = this.#state.timers.takeDue(now)
       switch (name) {
@@ -269,10 +289,12 @@ export class SwarmPeer {
         : Infinity
     const { handOut, seeding } = this.#originFor(neighbour)
     const mostAsked = handOut?.maySendAsked(neighbour, now) === false ? 0 : Math.min(partChunks, mostChunks)
+    const frameRuns = (this.#state.frameRuns = Math.min(this.#state.strideRuns, this.#frames.runs(runChunks, this.#children.length, now)))
     const range =
       seeding === undefined
-        ? takeNext(neighbour, have, content.knownChunks, runChunks, handOut?.holdFrom(now), mostAsked, mostChunks)
+        ? takeNext(neighbour, have, content.knownChunks, runChunks, handOut?.holdFrom(now), mostAsked, mostChunks, frameRuns * runChunks)
         : seeding.next(neighbour, now, mostChunks, uplink?.waitMs)
+    if (range !== undefined) this.#frames.sent(range.count, content.rangeBytes(range.firstChunk, range.count), now)
     if (range === undefined) neighbour.isOffered = false
     else if (handOut !== undefined) handOut.sent(range, now)
     else if (
@@ -294,6 +316,7 @@ export class SwarmPeer {
     const neighbour = this.#neighbourhood.up(id, address, tripMs, now)
     if (neighbour === undefined) return
     this.#state.pace.met(now)
+    this.#quiet.needed(now)
     this.#subscribe(neighbour, now)
   }
 
@@ -313,21 +336,27 @@ export class SwarmPeer {
 
   #plan(plan: PlanMessage, now: number): void {
     const state = this.#state
+    const { strideChunks } = this
     if (plan.runChunks !== state.runChunks) this.#changeRuns(plan.runChunks, now)
     const lastParents = state.parents
     if (plan.mesh !== undefined) this.#useMesh()
     else if (this.isMesh) this.#useTrees(now)
+    state.strideRuns = plan.strideRuns ?? 1
+    if (strideChunks !== this.strideChunks) for (const neighbour of state.neighbours.values()) neighbour.isStale = neighbour.mask !== 0
     state.stripes = plan.stripes
+    this.#quiet.planned(now)
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
     if (state.parents.join() !== lastParents.join()) state.strategy.reporting.parentsChanged?.()
     this.#downloads.planned(plan, lastParents, now)
     this.#neighbourhood.follow(plan, now)
+    this.#checkQuiet(now)
     for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
     this.#downloads.pickSoon(now)
   }
 
   /** The tracker on this node has sent a plan. */
   #planned({ to, plan, rank = 0 }: Extract<PeerInput, { type: 'planned' }>, now: number): void {
+    if (this.#state.frameRuns > 1 && rank < Infinity && plan.parents.some((parent) => parent >= 0)) this.#frames.replanned(now)
     if (plan.mesh !== undefined && rank < Infinity) {
       this.#seeding ??= new SuperSeeding(this.#state, this.#announcements, this.#handOut?.released ?? this.#passedOn(), now)
       this.#handOut = undefined
@@ -386,7 +415,8 @@ export class SwarmPeer {
     if (!this.isDone) state.parents.forEach((parent, stripe) => (mask |= parent === neighbour.id ? 1 << stripe : 0))
     this.#manifest.prefer(neighbour, now)
     const wantsManifest = this.#manifest.isWantedFrom(neighbour)
-    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent) return
+    if (mask === neighbour.mask && wantsManifest === neighbour.isManifestParent && !neighbour.isStale) return
+    neighbour.isStale = false
     // A complete neighbour has been getting no announcements. When it becomes a parent it is told everything, or it would send chunks that
     // are already here.
     if ((mask & ~neighbour.mask) !== 0 && state.isFull(neighbour)) this.#announcements.tellAll(neighbour)
@@ -395,7 +425,7 @@ export class SwarmPeer {
     neighbour.isManifestParent = wantsManifest
     state.send(neighbour.id, {
       type: 'subscribe',
-      runChunks: state.runChunks,
+      runChunks: this.strideChunks,
       stripes: state.stripes,
       mask: mask >>> 0,
       manifestFrom: wantsManifest ? state.content.knownChunks : -1,
@@ -410,6 +440,7 @@ export class SwarmPeer {
     const { timers } = this.#state
     if (isUp === this.#state.isTrackerUp) return
     this.#state.isTrackerUp = isUp
+    this.#checkQuiet(now)
     if (!isUp) timers.set('peers', now)
     else {
       timers.delete('peers')
@@ -437,6 +468,7 @@ export class SwarmPeer {
         return this.#theirLost(neighbour, message.ranges, now)
       case 'request':
         this.#announcements.wasAsked(neighbour, now)
+        this.#quiet.needed(now)
         if (!noteAsked(neighbour, message.ranges, this.#state.content.knownChunks)) {
           return this.#neighbourhood.drop(from, 'it asked for more than a peer may have outstanding')
         }
@@ -449,7 +481,8 @@ export class SwarmPeer {
         neighbour.clearTo = message.to
         return this.#state.offer(neighbour)
       case 'withheld':
-        return this.#downloads.withheld(neighbour, message.ranges, now)
+        this.#downloads.withheld(neighbour, message.ranges, now)
+        return this.#checkQuiet(now)
       case 'manifest': {
         const error = this.#manifest.accept(message.part)
         return error === undefined ? this.#grow(now) : this.#neighbourhood.drop(from, error.message)
@@ -572,7 +605,14 @@ export class SwarmPeer {
     if (have.hasRange(firstChunk, count)) this.#duplicateBytes += bytes
     else this.#take(neighbour, firstChunk, count, payload, now)
     if (this.#state.strategy.reporting.received?.(neighbour, firstChunk, count, now)) this.#announcements.announceSoon(now)
-    this.#downloads.arrived(neighbour, firstChunk, bytes, now)
+    const { runChunks, parents } = this.#state
+    const stripe = this.#state.stripeOf(Math.floor(firstChunk / runChunks))
+    if (parents[stripe] === neighbour.id) {
+      const runs = Math.ceil(count / runChunks)
+      this.#frames.arrived(runs, now)
+      this.#quiet.arrived(stripe, runs, now)
+    }
+    this.#downloads.arrived(neighbour, firstChunk, count, now)
   }
 
   /** Handles chunks that came by another route than from a neighbour. */
@@ -612,7 +652,7 @@ export class SwarmPeer {
     this.#announcements.gained(firstChunk, count, now)
     for (const child of this.#children) {
       if (child === from || child.subscription === undefined) continue
-      if (this.#seeding === undefined || child.isSupplied) pushFresh(child, child.subscription, firstChunk, count, now)
+      if (this.#seeding === undefined || child.isSupplied) pushFresh(child, this.runChunks, firstChunk, count, now)
       if (!child.isOffered) this.#state.offer(child)
       else if (child.hasFresh() && this.#state.strategy.reporting.queued?.(child, now)) this.#announcements.announceSoon(now)
     }
@@ -749,7 +789,9 @@ export class SwarmPeer {
     const times = this.options.isOrigin ? 1 : Math.min(MAX_TICK_TIMES, Math.max(1, this.#state.pace.slowness / 4))
     // While another route brings all chunks of a known manifest, no request is open.
     const isHeld = this.#state.heldFrom === 0 && this.#state.content.isComplete
-    this.#state.tickMs = this.limits.tickMs * Math.max(times, isHeld ? HELD_TIMES : 1)
+    this.#checkQuiet(now)
+    this.#state.tickMs =
+      this.limits.tickMs * Math.max(times, isHeld ? HELD_TIMES : this.#state.isQuiet && !this.options.isOrigin ? QUIET_TICK_TIMES : 1)
     this.#state.timers.set('tick', now + this.#state.tickMs)
     this.#neighbourhood.dismissIdle(now)
     this.#seeding?.tick(now)
@@ -760,6 +802,17 @@ export class SwarmPeer {
     if (!this.isDone) this.#manifest.tick(now)
     if (!this.isMesh) for (const neighbour of this.#silence.tick(now)) this.#silent(neighbour, now)
     this.#downloads.tick(now)
+  }
+
+  /** Enters or leaves quiet mode. A peer that leaves it dials its further neighbours, and announces its chunks. */
+  #checkQuiet(now: number): void {
+    const state = this.#state
+    const hasLostParent = state.parents.some((id) => id === undefined || (state.neighbours.get(id)?.silentSince ?? Infinity) <= now)
+    if (!state.isTrackerUp || this.#withheld.size > 0 || hasLostParent) this.#quiet.troubled(now)
+    const wasQuiet = state.isQuiet
+    state.isQuiet = this.#handOut === undefined ? this.#quiet.isOn(now) : state.frameRuns > 1
+    if (wasQuiet && !state.isQuiet) state.timers.setSooner('have', now)
+    if (!state.isDone && !this.#quiet.defersDials(now)) this.#neighbourhood.dialFurther(now)
   }
 
   /**

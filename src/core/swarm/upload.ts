@@ -25,14 +25,19 @@ export function covers(subscription: Subscription, chunk: number): boolean {
 }
 
 /** Queues new chunks for a child, cut into runs. Long ranges are left to the scan, which sends them in order. */
-export function pushFresh(child: Neighbour, subscription: Subscription, first: number, count: number, now: number): void {
-  const size = subscription.runChunks
+export function pushFresh(child: Neighbour, runChunks: number, first: number, count: number, now: number): void {
+  const { subscription } = child
   const end = first + count
-  if (count > 64 * size) return child.leaveToScan(first, count)
+  if (subscription === undefined) return
+  if (count > 64 * runChunks) return child.leaveToScan(first, count)
   for (let from = first; from < end;) {
-    const to = Math.min(end, (Math.floor(from / size) + 1) * size)
-    if (covers(subscription, from)) child.pushFresh(from, to - from, now)
-    from = to
+    const strideEnd = Math.min(end, nextMultiple(from, subscription.runChunks))
+    if (!covers(subscription, from)) from = strideEnd
+    while (from < strideEnd) {
+      const to = Math.min(strideEnd, nextMultiple(from, runChunks))
+      child.pushFresh(from, to - from, now)
+      from = to
+    }
   }
 }
 
@@ -63,10 +68,11 @@ export function noteServed(neighbour: Neighbour, ranges: Ranges, known: number):
  *
  * @param have the chunks that are here
  * @param known how many chunks the manifest knows
- * @param runChunks the longest range to send at once
+ * @param runChunks the longest requested range to send at once
  * @param holdFrom chunks from here on are held back
  * @param mostAsked the longest part of a requested run to send at once; with 0, requests wait
- * @param mostPushed the same for a subscribed run
+ * @param mostPushed the same for subscribed runs
+ * @param frameChunks subscribed runs go in one range, up to the next multiple of this
  */
 export function takeNext(
   neighbour: Neighbour,
@@ -76,10 +82,20 @@ export function takeNext(
   holdFrom: number = Infinity,
   mostAsked: number = Infinity,
   mostPushed: number = Infinity,
+  frameChunks: number = runChunks,
 ): ChunkRange | undefined {
-  const range = chooseNext(neighbour, have, known, runChunks, holdFrom, mostAsked, Math.min(runChunks, mostPushed))
+  const strideChunks = neighbour.subscription?.runChunks ?? frameChunks
+  const endOf: FrameEnd = (from) => Math.min(from + mostPushed, nextMultiple(from, frameChunks), nextMultiple(from, strideChunks))
+  const range = chooseNext(neighbour, have, known, runChunks, holdFrom, mostAsked, endOf)
   if (range !== undefined) neighbour.served.setRange(range.firstChunk, range.count)
   return range
+}
+
+/** The end of the longest frame of subscribed runs that begins with a chunk. */
+type FrameEnd = (firstChunk: number) => number
+
+function nextMultiple(chunk: number, size: number): number {
+  return (Math.floor(chunk / size) + 1) * size
 }
 
 function chooseNext(
@@ -89,21 +105,21 @@ function chooseNext(
   runChunks: number,
   holdFrom: number,
   mostAsked: number,
-  mostPushed: number,
+  endOf: FrameEnd,
 ): ChunkRange | undefined {
   const isAskedsTurn = neighbour.freshInTurn >= FRESH_PER_ASKED
   const first = isAskedsTurn
     ? takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
-    : takeFresh(neighbour, have, mostPushed, holdFrom)
+    : takeFresh(neighbour, have, endOf, holdFrom)
   if (first !== undefined) {
     neighbour.freshInTurn = isAskedsTurn ? 0 : neighbour.freshInTurn + 1
     return first
   }
   neighbour.freshInTurn = 0
   const second = isAskedsTurn
-    ? takeFresh(neighbour, have, mostPushed, holdFrom)
+    ? takeFresh(neighbour, have, endOf, holdFrom)
     : takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
-  return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), mostPushed)
+  return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), endOf)
 }
 
 /** Takes the next range out of a neighbour's requests, without the chunks that are `served`. The caller counts it as served. */
@@ -123,8 +139,7 @@ export function takeAsked(
       asked.splice(0, 2)
       continue
     }
-    const runEnd = (Math.floor(first / runChunks) + 1) * runChunks
-    const count = Math.min(end, runEnd, first + most, have.nextClear(first), served.nextSet(first)) - first
+    const count = Math.min(end, nextMultiple(first, runChunks), first + most, have.nextClear(first), served.nextSet(first)) - first
     if (first + count >= end) asked.splice(0, 2)
     else {
       asked[0] = first + count
@@ -135,48 +150,53 @@ export function takeAsked(
   return undefined
 }
 
-function takeFresh(neighbour: Neighbour, have: Bitfield, mostChunks: number, holdFrom: number): ChunkRange | undefined {
+/** Takes the oldest fresh range, and those that continue it. */
+function takeFresh(neighbour: Neighbour, have: Bitfield, endOf: FrameEnd, holdFrom: number): ChunkRange | undefined {
+  const { served } = neighbour
   const limit = Math.min(neighbour.clearTo, holdFrom)
+  let from = 0
+  let to = 0
+  let most = 0
   while (neighbour.hasFresh()) {
     const first = neighbour.fresh[neighbour.freshHead]!
     const end = first + neighbour.fresh[neighbour.freshHead + 1]!
-    if (end > limit) return undefined
-    let from = first
-    while (from < end && (neighbour.served.has(from) || !have.has(from))) from++
-    let to = from
-    const most = Math.min(end, from + mostChunks)
-    while (to < most && !neighbour.served.has(to) && have.has(to)) to++
-    if (to >= end) neighbour.freshHead += 2
-    else {
+    if (end > limit || (to > from && (first !== to || to >= most))) break
+    if (to === from) {
+      for (from = first; from < end && (served.has(from) || !have.has(from));) from++
+      to = from
+      most = endOf(from)
+    }
+    const stop = Math.min(end, most)
+    while (to < stop && !served.has(to) && have.has(to)) to++
+    if (to < end) {
       neighbour.fresh[neighbour.freshHead] = to
       neighbour.fresh[neighbour.freshHead + 1] = end - to
+      break
     }
-    neighbour.compactFresh()
-    if (to === from) continue
-    return { firstChunk: from, count: to - from }
+    neighbour.freshHead += 2
   }
-  return undefined
+  neighbour.compactFresh()
+  return to > from ? { firstChunk: from, count: to - from } : undefined
 }
 
-function takeScanned(neighbour: Neighbour, have: Bitfield, below: number, mostChunks: number): ChunkRange | undefined {
+function takeScanned(neighbour: Neighbour, have: Bitfield, below: number, endOf: FrameEnd): ChunkRange | undefined {
   const { subscription, served } = neighbour
   if (subscription === undefined || subscription.mask === 0) return undefined
   const limit = Math.min(below, neighbour.clearTo)
-  const size = subscription.runChunks
   let chunk = neighbour.cursor
   while (chunk < limit) {
     chunk = have.nextSet(chunk)
     if (chunk >= limit) break
-    const runEnd = (Math.floor(chunk / size) + 1) * size
+    const strideEnd = nextMultiple(chunk, subscription.runChunks)
     if (!covers(subscription, chunk)) {
-      chunk = runEnd
+      chunk = strideEnd
       continue
     }
     if (served.has(chunk)) {
-      chunk = Math.min(runEnd, served.nextClear(chunk))
+      chunk = Math.min(strideEnd, served.nextClear(chunk))
       continue
     }
-    const end = Math.min(runEnd, limit, chunk + mostChunks, have.nextClear(chunk), served.nextSet(chunk))
+    const end = Math.min(limit, endOf(chunk), have.nextClear(chunk), served.nextSet(chunk))
     neighbour.cursor = end
     return { firstChunk: chunk, count: end - chunk }
   }

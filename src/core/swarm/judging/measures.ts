@@ -14,3 +14,10 @@ export const STARVED_SHARE = 0.25
 export const TAIL_RUNS = 32
 /** Trees on short paths settle within this time after a change, so a report is remembered at least as long, ms. */
 export const SETTLING_MS = 1500
+/** Timers run about 1 ms late on a machine with free cores. Above this delay it is short of CPU. */
+export const SHORT_WAIT_MS = 4
+/**
+ * A shortage of CPU still counts for this long after it was seen, because the origin finishes sending before the last peers have
+ * everything.
+ */
+export const SHORTAGE_MS = 5000

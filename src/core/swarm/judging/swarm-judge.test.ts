@@ -318,7 +318,12 @@ test('while the origin is short of CPU, a fast transfer keeps its trees until a 
     }
     return step
   }
-  assert.equal(lastStep(15, 1), lastStep(1, 1) + 9)
+  assert.equal(lastStep(15, 0.5), lastStep(1, 0.5) + 9)
+  const behindBytes = 0.3 * lastStep(15, 1) * STEP_BYTES
+  assert.ok(
+    behindBytes > 32 * 2 ** 20 && behindBytes < 36 * 2 ** 20,
+    'on quick links the peer must be further behind than its windows hold',
+  )
   assert.equal(lastStep(15, 0.1), lastStep(1, 0.1), 'a slow transfer is not the cause of the shortage')
   assert.equal(lastStep(200, 0.1), 100, 'on an overloaded machine the trees stay')
 })

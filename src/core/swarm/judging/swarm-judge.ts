@@ -162,7 +162,7 @@ export class SwarmJudge {
    * Making a leaf needs less evidence, because a leaf gets another try.
    */
   #judgeCulprit(node: ForestNode, isSure: boolean, now: number): Verdict {
-    if (this.#host.isDueToSites(node)) return { type: 'keep' }
+    if (this.#host.isDueToSites(node) || this.#lag.lagByChance([node, ...childrenOf(node)], now)) return { type: 'keep' }
     const fault = this.#suspects.isSlow(node, now) ? 'slow' : 'weak'
     if (this.#canMesh && !this.#helpsAsLeaf(node, fault, now)) return { type: isSure ? 'mesh' : 'keep' }
     if (!node.isSlow) return this.#leaf(node, this.#canMesh ? fault : 'weak')

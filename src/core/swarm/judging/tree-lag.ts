@@ -6,7 +6,7 @@
  */
 import type { ForestNode } from '../planning/stripe-forest.ts'
 import type { OriginLoad } from '../planning/tracker-types.ts'
-import { KEEPING_UP, PERIOD_RUNS, PERIODS, SETTLING_MS, THIN_SHARE } from './measures.ts'
+import { KEEPING_UP, PERIOD_RUNS, PERIODS, SETTLING_MS, SHORT_WAIT_MS, SHORTAGE_MS, THIN_SHARE } from './measures.ts'
 
 /**
  * The longer the trees have lasted, the more slow periods a verdict needs: `PERIODS` more for each `SETTLING_MS`, up to this multiple of
@@ -26,14 +26,11 @@ const GROWTH_TRIPS = 100
 const MAX_RECENT_MS = 60_000
 /** Below this rate a transfer takes little CPU, bytes per ms. */
 const FAST_RATE = 6000
-/** Timers run about 1 ms late on a machine with free cores. Above these delays it is short of CPU, or starved of it. */
-const SHORT_WAIT_MS = 4
+/** From this rate on, full windows hold peers this many bytes apart while the cores are busy. */
+const QUICK_RATE = 12_000
+const CHANCE_BYTES = 32 * 1024 * 1024
+/** A machine whose timers run later than this is starved of CPU. */
 const STARVED_WAIT_MS = 25
-/**
- * A shortage of CPU still counts for this long after it was seen, because the origin finishes sending before the last peers have
- * everything.
- */
-const SHORTAGE_MS = 5000
 
 /** A moment, by the clock and by the leader's progress. */
 export interface Mark {
@@ -52,7 +49,9 @@ interface Progress extends Mark {
 }
 
 export class TreeLag {
-  readonly #runBytes: number
+  readonly #shortRunBytes: number
+  /** The unit of progress. Long frames move a peer in larger steps, so there it is half a frame. */
+  #runBytes: number
   #periodMs: number
   #startedAt: number | undefined
   readonly #peers: Map<string, Progress> = new Map()
@@ -74,7 +73,7 @@ export class TreeLag {
   #end: { readonly at: number; readonly bytes: number } | undefined
 
   constructor(runBytes: number, periodMs: number) {
-    this.#runBytes = runBytes
+    this.#runBytes = this.#shortRunBytes = runBytes
     this.#periodMs = periodMs
   }
 
@@ -203,12 +202,19 @@ export class TreeLag {
     return isGrowing || (isFast && now - this.#shortAt < SHORTAGE_MS)
   }
 
+  /** Whether these peers are so little behind the leader that busy cores explain it. */
+  lagByChance(peers: readonly ForestNode[], now: number): boolean {
+    const isQuick = this.#leaderBytes > QUICK_RATE * (now - this.#firstAt)
+    return isQuick && now - this.#shortAt < SHORTAGE_MS && peers.every(({ haveBytes }) => this.#leaderBytes - haveBytes < CHANCE_BYTES)
+  }
+
   /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
   isStarved(now: number): boolean {
     return now - this.#starvedAt < SHORTAGE_MS
   }
 
-  note({ cpuWaitMs, haveBytes, sentBytes }: OriginLoad, now: number): void {
+  note({ cpuWaitMs, haveBytes, sentBytes, frameRuns = 1 }: OriginLoad, now: number): void {
+    this.#runBytes = this.#shortRunBytes * Math.max(1, frameRuns / 2)
     this.#originBytes = haveBytes
     this.sentBytes = sentBytes
     if (cpuWaitMs > SHORT_WAIT_MS) this.#shortAt = now

@@ -9,6 +9,8 @@ import { TOKEN_BYTES } from './link-frames.ts'
 
 /** Received data is acknowledged after this long at the latest, ms. */
 export const ACK_WITHIN_MS = 40
+/** From this length on a frame counts as long: it takes tens of milliseconds on most links (`frame-length.ts`). */
+export const LONG_FRAME_BYTES: number = 256 * 1024
 /**
  * If the sender has stated no window, the receiver guesses: it acknowledges after an eighth of all bytes received so far, within these
  * bounds. At first the sender's window is still small.
@@ -42,6 +44,11 @@ export class LinkAcks {
   dueBytes(receivedBytes: number): number {
     if (this.#theirBytes > 0) return Math.min(LARGE_WINDOW_BYTES, this.#theirBytes) / ACKS_PER_WINDOW
     return Math.min(MAX_GUESSED_BYTES, Math.max(MIN_GUESSED_BYTES, receivedBytes * RECEIVED_SHARE))
+  }
+
+  /** Whether a frame is acknowledged without waiting for the next. With a large window, frames follow each other closely. */
+  isAlone(frameBytes: number): boolean {
+    return frameBytes >= LONG_FRAME_BYTES && this.#theirBytes < LARGE_WINDOW_BYTES
   }
 
   /**

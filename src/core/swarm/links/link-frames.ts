@@ -11,7 +11,9 @@ import { FRAME_HEADER_BYTES, FRAME_TYPES, MAX_ID_BYTES, writeFrameHeader } from 
 
 /** A hello begins with the first number, and names the second as the highest version that its sender speaks. */
 export const PROTOCOL_VERSION = 1
-export const HIGHEST_VERSION = 3
+export const HIGHEST_VERSION = 4
+/** The highest version of 0.6.0, which knows no strides. */
+export const OLDEST_VERSION = 3
 const INSTANCE_BYTES = 16
 /** The length of a ping's token. */
 export const TOKEN_BYTES = 8

@@ -7,6 +7,7 @@
  * The link's rate is measured between two moments when the socket was empty, starting within a frame, where the sender had no reason to
  * pause. So the waiting itself does not make the link look slower, which would lengthen the next wait.
  */
+import { LONG_FRAME_BYTES } from './link-acks.ts'
 
 /**
  * Bounds of a wait, ms. A shorter wait is skipped. The upper bound is needed because two frames that arrive side by side, or a sender that
@@ -23,6 +24,8 @@ const SLOW_LINK_RATE = 150
  * that is less than `MIN_GATHERED_BYTES`, it is woken for every byte.
  */
 const WOKEN_AFTER_MS = 100
+/** The same within a long frame, which takes about two of those times on a link that shares its uplink with another. */
+const LONG_WOKEN_AFTER_MS = 400
 /** The weight of a measurement below the current estimate. It is small because slow data may just have been sent slowly. */
 const FALL = 1 / 4
 
@@ -50,7 +53,7 @@ export class LinkGather {
 
   /** How many bytes should gather before the process is woken, when the current frame lacks `missingBytes`. 1 means any byte. */
   wakeBytes(missingBytes: number): number {
-    const bytes = Math.min(missingBytes, Math.floor(this.#rate * WOKEN_AFTER_MS))
+    const bytes = Math.min(missingBytes, Math.floor(this.#rate * (missingBytes >= LONG_FRAME_BYTES ? LONG_WOKEN_AFTER_MS : WOKEN_AFTER_MS)))
     return bytes < MIN_GATHERED_BYTES ? 1 : bytes
   }
 

@@ -158,8 +158,8 @@ test('the intended member is compared with the actual one, and the versions with
     [helloOf('b', 'c'), 'this is a, not c'],
     [helloOf('b', 'a'), ''],
     [helloOf('b'), ''],
-    [helloOf('b', '', 2), 'it speaks version 2 to 3 of the swarm protocol, this node version 3'],
-    [helloOf('b', '', 1, 2), 'it speaks version 1 to 2 of the swarm protocol, this node version 3'],
+    [helloOf('b', '', 2), 'it speaks version 2 to 3 of the swarm protocol, this node version 4'],
+    [helloOf('b', '', 1, 2), 'it speaks version 1 to 2 of the swarm protocol, this node version 4'],
   ]
   for (const [hello, ended] of cases) {
     const a = new End('a', 0)

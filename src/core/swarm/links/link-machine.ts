@@ -10,7 +10,7 @@
  * (docs/decisions/0006-speed.md).
  */
 import { LinkAcks } from './link-acks.ts'
-import { HIGHEST_VERSION, PROTOCOL_VERSION, type Hello, type LinkMessage } from './link-frames.ts'
+import { HIGHEST_VERSION, OLDEST_VERSION, PROTOCOL_VERSION, type Hello, type LinkMessage } from './link-frames.ts'
 import { LinkSilence, LOOK_EVERY_MS } from './link-silence.ts'
 import { LinkWindow, type WindowLimits } from './link-window.ts'
 import type { Uplink } from '../uplink.ts'
@@ -54,6 +54,8 @@ export interface LinkIdentity {
 export class LinkMachine {
   readonly window: LinkWindow
   remote: Hello | undefined
+  /** The highest version that the other side speaks; 0 before its hello. */
+  remoteVersion = 0
   /** The round trip of the hello, ms; Infinity until the other side has sent its own. */
   tripMs: number = Infinity
   /** The token of the bundle that the connection is for, on both sides; undefined for a link. */
@@ -141,8 +143,9 @@ export class LinkMachine {
     return !this.isEnded
   }
 
-  /** `bytes` bytes of chunks arrived. A lane's batch is acknowledged `atOnce`, which saves the wake-up by the timer. */
-  received(bytes: number, now: number, atOnce: boolean = false): void {
+  /** `bytes` bytes of chunks arrived. A lane's batch and a long frame are acknowledged at once, which saves the wake-up by the timer. */
+  received(bytes: number, now: number, isBatch: boolean = false): void {
+    const atOnce = isBatch || this.#acks.isAlone(bytes)
     this.#silence.used(now)
     if (this.#unackedBytes === 0 && !atOnce) this.#shared.awaitsAcknowledgement(this, now)
     this.#receivedDataBytes += bytes
@@ -200,13 +203,14 @@ export class LinkMachine {
 
   #greeted({ version, highest, self: remote, meant, lane }: Extract<LinkMessage, { type: 'hello' }>, now: number): void {
     if (this.remote !== undefined) return this.end('it said hello twice', now)
-    if (version !== PROTOCOL_VERSION || highest < HIGHEST_VERSION)
+    if (version !== PROTOCOL_VERSION || highest < OLDEST_VERSION)
       return this.end(`it speaks version ${version} to ${highest} of the swarm protocol, this node version ${HIGHEST_VERSION}`, now)
     const { name } = this.#identity.self
     if (meant !== '' && meant !== name) return this.end(`this is ${name}, not ${meant}`, now)
     this.tripMs = now - this.#openedAt
     this.lane ??= lane
     this.remote = remote
+    this.remoteVersion = highest
     this.#silence.answered(now)
     this.#outlet.onHello(remote)
     // The hello's time of arrival gives the other side the delay of the empty path.

@@ -24,6 +24,8 @@ interface PathOptions {
   readonly lanes?: number
   /** The queue that the kernel reports, ms. */
   readonly networkWaitMs?: number
+  /** Whether the kernel reports that all packets have arrived. */
+  readonly isPathEmpty?: boolean
 }
 
 class Path {
@@ -47,6 +49,7 @@ class Path {
     this.#receiver = this.#open(1, () => this.#sender)
     this.#sender.window.lanes = lanes
     this.#sender.window.networkWaitMs = options.networkWaitMs ?? Infinity
+    this.#sender.window.isPathEmpty = () => options.isPathEmpty === true
     this.#sender.start()
     this.#receiver.start()
     this.#fill()
@@ -123,6 +126,13 @@ test("a window keeps growing while frames wait for TCP's own window, but not whi
   const [free, queued, unknown] = [heldMs(0), heldMs(400), heldMs(Infinity)]
   assert.ok(free > 1.1 * queued && free < 2000, `${free} ms without a queue, and ${queued} ms with one`)
   assert.equal(queued, unknown)
+})
+
+test('a window stays larger while its frames wait in the kernel of a busy receiver, but not for longer than a second', () => {
+  const heldMs = (isPathEmpty: boolean): number =>
+    settled({ rate: 2000, tripMs: 0.4, runBytes: 64 * KIB, isPathEmpty }, 6000).run(2000).mostBytes / 2000
+  const [busy, queued] = [heldMs(true), heldMs(false)]
+  assert.ok(busy > 1.5 * queued && busy < 1300, `${busy} ms for a busy receiver, and ${queued} ms for a queue`)
 })
 
 test('a short path has at most 8 MiB under way, however long it stays full', () => {

@@ -8,7 +8,7 @@
  * A window grows beyond `MAX_QUEUED_BYTES` only as far as the path holds the bytes (`path-size.ts`), or as the link's lanes need them.
  * docs/specs/25-links.md §1.
  */
-import { ACK_WITHIN_MS } from './link-acks.ts'
+import { ACK_WITHIN_MS, LONG_FRAME_BYTES } from './link-acks.ts'
 import { DELAY_MEMORY_MS, MAX_TRIP_MS, PathSize } from '../path-size.ts'
 import { Uplink, type UplinkUser } from '../uplink.ts'
 
@@ -67,6 +67,8 @@ export class LinkWindow implements UplinkUser {
   connections = 1
   /** On a long path the driver sets how long packets wait in the network, ms. Frames wait longer while TCP's own window is small. */
   networkWaitMs: number = Infinity
+  /** Whether TCP has no packet under way at this moment. The driver sets it where the kernel tells. */
+  isPathEmpty: () => boolean = () => false
   /** Whether the window was full and had to wait for the receiver's timer to send the last acknowledgement. */
   hasWaited = false
   /** How long the last acknowledged frame waited on its way there, ms. */
@@ -217,17 +219,30 @@ export class LinkWindow implements UplinkUser {
     const mostBytes = Math.min(this.#limits.maxWindowBytes, Math.max(MAX_QUEUED_BYTES, neededBytes))
     // In trees, a wait in the child's own queue does not shrink the window. A parent that slowed down for it would hide the child's
     // overload.
-    const allowedMs = MAX_WAIT_MS + (this.#uplink.servesMesh(now) ? 0 : returnWaitMs)
+    const allowedMs = MAX_WAIT_MS + (this.#uplink.servesMesh(now) ? 0 : returnWaitMs + this.#longFramesMs(frame.bytes))
     // On a long path frames also wait for TCP's window, which grows only while they do. Up to a second of that is no queue.
     const countedMs = Math.min(tripMs, Math.max(this.#quickestMs + this.networkWaitMs, tripMs - MAX_TRIP_MS))
     // In a queue that never empties even the quickest acknowledgement has waited, so there is a cap.
-    const isLate = countedMs > Math.min(this.#maxTripMs, this.#quickestMs + allowedMs)
+    const isLate = countedMs > this.#maxTripMs || (countedMs > this.#quickestMs + allowedMs && !this.#waitsForReceiver(now))
     if (isLate || this.#windowBytes > mostBytes)
       this.#windowBytes = Math.max(isLate ? this.#leastWindowBytes() : mostBytes, this.#windowBytes - ackedBytes / 2)
     // A full window grows only up to what the measured rate justifies, unless the path needs a large one. There the window doubles in each
     // round trip, and the rate of a whole period lags far behind.
     else if (this.#wasFull && (this.#windowBytes < this.#ackRate * this.#maxTripMs || neededBytes > MAX_QUEUED_BYTES))
       this.#windowBytes = Math.min(mostBytes, this.#windowBytes + ackedBytes)
+  }
+
+  /** The time that a long frame and the one before it take on the link. It is no queue, because a busy link needs both under way. */
+  #longFramesMs(frameBytes: number): number {
+    return frameBytes < LONG_FRAME_BYTES ? 0 : (2 * frameBytes) / Math.max(1, this.#ackRate)
+  }
+
+  /**
+   * Whether the data under way lies in the receiver's kernel, and so holds up nothing in the network. The receiver then waits for the CPU,
+   * and a smaller window would cost it more: the frames would come in parts, and the sender would read them from its disk again.
+   */
+  #waitsForReceiver(now: number): boolean {
+    return !this.isEmpty && !this.#uplink.servesMesh(now) && this.isPathEmpty()
   }
 
   /**

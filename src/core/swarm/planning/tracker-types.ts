@@ -28,13 +28,15 @@ export interface TrackerOutput {
   readonly rank?: number
 }
 
-/** The state of the origin at the time of an announcement. The first three fields come from its `SwarmPeer`. */
+/** The state of the origin at the time of an announcement. The first four fields come from its `SwarmPeer`. */
 export interface OriginLoad {
   /** How late the origin's timers run, smoothed. */
   readonly cpuWaitMs: number
   readonly haveBytes: number
   /** Runs wait to be sent, so the source is not the limit. */
   readonly isHeldUp: boolean
+  /** The runs of the origin's frames; 1 if not given. */
+  readonly frameRuns?: number
   /** The lowest configured limit on sending the content; absent or Infinity for none. */
   readonly limitBytesPerSec?: number
   /** The origin holds the content back for other traffic. Its peers may be doing so too, and are then only slow for the moment. */
@@ -72,6 +74,8 @@ export interface TrackerOptions {
   readonly originAddress: string
   readonly originZone: string
   readonly runChunks: number
+  /** The runs of a stride of the trees; 1 if not given. */
+  readonly strideRuns?: number
   /** The approximate length of a run. */
   readonly runBytes: number
   /** The content is consumed while it is made. Trees have the least delay. */

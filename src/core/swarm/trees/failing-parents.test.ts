@@ -18,7 +18,7 @@ interface Parent {
 
 /** The parents that are named after `fromMs`. The parent of stripe 0 sends a run in each step, and is finished after 4 s. */
 function named(parent: Parent, fromMs = 0): string[] {
-  const content = { knownChunks: CHUNKS, runChunks: 1, isComplete: true } as ContentView
+  const content = { knownChunks: CHUNKS, runChunks: 1, strideRuns: 1, isComplete: true } as ContentView
   const options = { id: 'me', address: '', zone: '', content, isOrigin: false, canReuse: false, random: new Random(1) }
   const state = Object.assign(new PeerState(options, new Bitfield(CHUNKS)), { stripes: 2, parents: ['good', 'other'], clearedTo: CHUNKS })
   for (const id of state.parents) state.neighbours.set(id, new Neighbour(id, undefined, CHUNKS))

@@ -103,6 +103,8 @@ export class FailingParents {
     const { count } = parent.announced
     // A parent without any chunk may still wait for the manifest.
     if (count === 0 && this.#rate === 0) return false
+    // The parent of a quiet peer is probably quiet too, and then its announcements are old.
+    if (state.isQuiet) return false
     // A slow parent gains hardly more of the other stripe than of this one.
     return count < state.have.count && count - announced < 2 * chunks + STARVED_SHARE * bestChunks
   }

@@ -24,6 +24,7 @@ class Origin {
   constructor(runs: number) {
     this.chunks = runs * RUN_CHUNKS
     const content: ContentView = {
+      strideRuns: 1,
       runChunks: RUN_CHUNKS,
       knownChunks: this.chunks,
       isComplete: true,

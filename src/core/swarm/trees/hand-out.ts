@@ -12,7 +12,7 @@ import type { PeerState } from '../peer-state.ts'
 import { appendRange, splitRanges } from '../ranges.ts'
 import type { ChunkRange } from '../upload.ts'
 
-/** How many runs a stripe may be ahead of the first chunk not yet handed out. */
+/** How many runs a stripe may be ahead of the first chunk not yet handed out. It is a multiple of every stride. */
 const LEAD_RUNS = 48
 /** Leading stripes wait at most `HOLD_MS` for a lagging one. After that, no stripe is held for `FREE_MS`. */
 const HOLD_MS = 150
@@ -58,8 +58,8 @@ export class HandOut {
       this.#leadSince = Infinity
     }
     if (now < this.#freeUntil) return Infinity
-    const { runChunks } = this.#state
-    return (Math.floor(this.#releasedBelow / runChunks) + LEAD_RUNS) * runChunks
+    const { runChunks, strideRuns } = this.#state
+    return (Math.floor(this.#releasedBelow / (runChunks * strideRuns)) * strideRuns + LEAD_RUNS) * runChunks
   }
 
   /** Whether a neighbour's next request may be answered now. */
@@ -78,7 +78,7 @@ export class HandOut {
       this.#newAt = now
     }
     this.released.setRange(range.firstChunk, range.count)
-    this.#noteLead(range.firstChunk, now)
+    this.#noteLead(range.firstChunk + Math.max(0, range.count - this.#state.runChunks), now)
     this.#advance()
   }
 

@@ -130,7 +130,7 @@ export class Lateness {
   isFarAhead(run: number): boolean {
     const state = this.#state
     const firstMissing = Math.floor(state.wantedSpan().from / state.runChunks)
-    return run > Math.max(firstMissing - 1, this.#fronts[state.stripeOf(run)] ?? -1) + COMING_RUNS * state.stripes
+    return run > Math.max(firstMissing - 1, this.#fronts[state.stripeOf(run)] ?? -1) + (COMING_RUNS + state.strideRuns - 1) * state.stripes
   }
 
   /** Whether the stream is near its end, where nothing flows any more. */

@@ -10,6 +10,8 @@ import type { PeerState } from '../peer-state.ts'
 
 /** A neighbour is pinged after a pause of this many ms times the slowness, which is the time of about two runs of its stripe. */
 const PAUSE_MS = 50
+/** In quiet mode the frames are longer, and so is the usual pause between them, ms. */
+const QUIET_PAUSE_MS = 400
 /** A pinged neighbour has four round trips to answer, and at least as long as TCP needs to repeat a lost packet, ms. */
 const MIN_ANSWER_MS = 300
 
@@ -53,7 +55,7 @@ export class SilentNeighbours {
       }
       // While the source stalls, the pings become rarer.
       const stalledMs = now - Math.max(watch.since, neighbour.receivedAt)
-      if (Math.min(stalledMs, now - watch.heardAt) < Math.max(pauseMs, stalledMs / 4)) continue
+      if (Math.min(stalledMs, now - watch.heardAt) < Math.max(pauseMs, state.isQuiet ? QUIET_PAUSE_MS : 0, stalledMs / 4)) continue
       watch.waitedMs = 0
       state.emit({ type: 'ping', to: neighbour.id })
     }

@@ -31,6 +31,11 @@ export class TreeReporting implements Reporting {
     this.#loadCheckedAt = now
   }
 
+  /** The backlog of a slow child. With long frames, two of them may wait by chance. */
+  get #slowRuns(): number {
+    return SLOW_CHILD_RUNS + 2 * (this.#state.frameRuns - 1)
+  }
+
   gained(_count: number, now: number): number {
     const { askedAt, limits, pace } = this.#state
     return now - askedAt < ASKING_MS ? now + limits.fastHaveIntervalMs * pace.slowness : Infinity
@@ -46,7 +51,7 @@ export class TreeReporting implements Reporting {
 
   queued(child: Neighbour, now: number): boolean {
     const { pace } = this.#state
-    if (child.freshCount() < SLOW_CHILD_RUNS || now - child.freshSince < SLOW_CHILD_MS * pace.slowness) return false
+    if (child.freshCount() < this.#slowRuns || now - child.freshSince < SLOW_CHILD_MS * pace.slowness) return false
     if (now - (this.#reportedAt.get(child.id) ?? -Infinity) < LOAD_PERIOD_MS * pace.slowness) return false
     this.#reportedAt.set(child.id, now)
     return true
@@ -90,7 +95,7 @@ export class TreeReporting implements Reporting {
     }
     if (now - this.#loadCheckedAt > LOAD_PERIOD_MS * this.#state.pace.slowness) {
       const pilesUp = (child: Neighbour): boolean => child.freshCount() - child.freshWaitingBefore > (1 - THIN_SHARE) * child.freshPushed
-      this.#isOverloaded = children.length > 1 && least >= SLOW_CHILD_RUNS && children.every(pilesUp)
+      this.#isOverloaded = children.length > 1 && least >= this.#slowRuns && children.every(pilesUp)
       this.#loadCheckedAt = now
       for (const child of children) {
         child.freshWaitingBefore = child.freshCount()
@@ -99,7 +104,7 @@ export class TreeReporting implements Reporting {
     }
     const base = children.length > 1 ? least : 0
     const slow = children.filter(
-      (child) => child.freshCount() >= base + SLOW_CHILD_RUNS && now - child.freshSince >= SLOW_CHILD_MS * this.#state.pace.slowness,
+      (child) => child.freshCount() >= base + this.#slowRuns && now - child.freshSince >= SLOW_CHILD_MS * this.#state.pace.slowness,
     )
     const ids = slow.map((child) => child.id)
     return this.#isOverloaded && !this.#state.options.isOrigin ? [...ids, this.#state.options.id] : ids

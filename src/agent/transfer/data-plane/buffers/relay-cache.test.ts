@@ -52,3 +52,12 @@ test('when the caches of a thread exceed their shared limit, the cache that was 
     [false, true, true],
   )
 })
+
+test('a part of an entry has the right bytes, and a range over two entries is not found', () => {
+  const cache = new RelayCache(1000, (chunk) => 2 * chunk)
+  cache.add(10, 3, new Payload(Uint8Array.of(1, 2, 3, 4, 5, 6)))
+  cache.add(13, 1, new Payload(Uint8Array.of(7, 8)))
+  assert.deepEqual(cache.get(11, 1)?.bytes, Uint8Array.of(3, 4))
+  assert.equal(cache.get(12, 2), undefined)
+  cache.clear()
+})

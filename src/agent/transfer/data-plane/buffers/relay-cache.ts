@@ -8,10 +8,14 @@ import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
 import type { Payload } from './slabs.ts'
 
 interface Entry {
+  readonly firstChunk: number
   readonly count: number
   readonly payload: Payload
   isWritten: boolean
 }
+
+/** The position of a chunk in its content. */
+export type OffsetOf = (chunk: number) => number
 
 const MAX_THREAD_BYTES = spareMemoryBytes() / 6
 
@@ -20,18 +24,21 @@ export class RelayCache {
   /** The caches of this thread that have entries, from the least to the most recently added to. */
   static readonly #filled: Set<RelayCache> = new Set()
   readonly #maxBytes: number
+  readonly #offsetOf: OffsetOf | undefined
   readonly #entries: Map<number, Entry> = new Map()
   #bytes = 0
 
-  constructor(maxBytes: number) {
+  /** With `offsetOf`, a part of an entry can be got too. */
+  constructor(maxBytes: number, offsetOf?: OffsetOf) {
     this.#maxBytes = maxBytes
+    this.#offsetOf = offsetOf
   }
 
   /** Takes over one use of the payload. */
   add(firstChunk: number, count: number, payload: Payload): void {
     const existing = this.#entries.get(firstChunk)
     if (existing !== undefined) return payload.release()
-    this.#entries.set(firstChunk, { count, payload, isWritten: false })
+    this.#entries.set(firstChunk, { firstChunk, count, payload, isWritten: false })
     RelayCache.#filled.delete(this)
     RelayCache.#filled.add(this)
     this.#count(payload.bytes.length)
@@ -49,25 +56,52 @@ export class RelayCache {
     if (this.#bytes > this.#maxBytes) this.#shrinkTo(this.#maxBytes)
   }
 
-  /** The payload of exactly this range, if it is cached. The caller gets one use of it. */
+  /** The payload of a range, if one entry holds it. The caller gets one use of it. */
   get(firstChunk: number, count: number): Payload | undefined {
-    const entry = this.#entries.get(firstChunk)
-    return entry !== undefined && entry.count === count ? entry.payload.retain() : undefined
+    const entry = this.#entryOf(firstChunk, count)
+    return entry && this.#partOf(entry, firstChunk, count)
   }
 
-  /** Like `get`, but also removes the range from the cache. */
+  /** Like `get`, but also removes the entry if the range is its end. */
   take(firstChunk: number, count: number): Payload | undefined {
-    const entry = this.#entries.get(firstChunk)
-    if (entry?.count !== count) return undefined
-    this.#entries.delete(firstChunk)
-    this.#count(-entry.payload.bytes.length)
-    return entry.payload
+    const entry = this.#entryOf(firstChunk, count)
+    if (entry === undefined) return undefined
+    const part = this.#partOf(entry, firstChunk, count)
+    if (firstChunk + count === entry.firstChunk + entry.count) this.#remove(entry)
+    return part
+  }
+
+  /** Removes the entries that begin before a chunk. */
+  dropBefore(chunk: number): void {
+    for (const entry of this.#entries.values()) if (entry.firstChunk < chunk) this.#remove(entry)
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
   }
 
   clear(): void {
-    for (const entry of this.#entries.values()) entry.payload.release()
-    this.#entries.clear()
-    this.#count(-this.#bytes)
+    this.dropBefore(Infinity)
+  }
+
+  #entryOf(firstChunk: number, count: number): Entry | undefined {
+    const exact = this.#entries.get(firstChunk)
+    if (exact?.count === count) return exact
+    if (this.#offsetOf === undefined) return undefined
+    return this.#entries.values().find((entry) => entry.firstChunk <= firstChunk && firstChunk + count <= entry.firstChunk + entry.count)
+  }
+
+  #partOf(entry: Entry, firstChunk: number, count: number): Payload {
+    const { payload } = entry
+    if (count === entry.count) return payload.retain()
+    const [start, from, to] = [entry.firstChunk, firstChunk, firstChunk + count].map(this.#offsetOf!) as [number, number, number]
+    return payload.holding(payload.bytes.subarray(from - start, to - start))
+  }
+
+  #remove({ firstChunk, payload }: Entry): void {
+    this.#entries.delete(firstChunk)
+    this.#count(-payload.bytes.length)
+    payload.release()
   }
 
   #count(bytes: number): void {
@@ -77,12 +111,9 @@ export class RelayCache {
   }
 
   #shrinkTo(bytes: number): void {
-    for (const [firstChunk, entry] of this.#entries) {
+    for (const entry of this.#entries.values()) {
       if (this.#bytes <= bytes) return
-      if (!entry.isWritten) continue
-      this.#entries.delete(firstChunk)
-      this.#count(-entry.payload.bytes.length)
-      entry.payload.release()
+      if (entry.isWritten) this.#remove(entry)
     }
   }
 }

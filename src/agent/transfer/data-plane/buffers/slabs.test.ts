@@ -1,7 +1,7 @@
 /** Buffers that are used again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Payload, Slab, SLAB_BYTES } from './slabs.ts'
+import { LARGEST_SLAB_BYTES, Payload, Slab, SLAB_BYTES } from './slabs.ts'
 
 test('a slab is used again once nobody uses it, by whoever wants one of its size', () => {
   for (const bytes of [1, SLAB_BYTES, SLAB_BYTES + 1, 4 * SLAB_BYTES, 8 * SLAB_BYTES]) {
@@ -34,10 +34,10 @@ test('a part of a payload holds its slab, however long the rest is over; bytes o
 })
 
 test('the largest are not kept, nor more than some', () => {
-  const huge = Slab.take(8 * SLAB_BYTES + 1)
-  assert.equal(huge.buffer.length, 8 * SLAB_BYTES + 1)
+  const huge = Slab.take(LARGEST_SLAB_BYTES + 1)
+  assert.equal(huge.buffer.length, LARGEST_SLAB_BYTES + 1)
   huge.release()
-  assert.notEqual(Slab.take(8 * SLAB_BYTES + 1).buffer, huge.buffer)
+  assert.notEqual(Slab.take(LARGEST_SLAB_BYTES + 1).buffer, huge.buffer)
   const slabs = Array.from({ length: 200 }, () => Slab.take(SLAB_BYTES))
   const buffers = new Set(slabs.map(({ buffer }) => buffer))
   for (const slab of slabs) slab.release()

@@ -11,8 +11,10 @@ import { SlabPool } from './slab-pool.ts'
 
 /** The size of a slab that sockets read into. */
 export const SLAB_BYTES: number = 256 * 1024
-/** Longer data (a multicast block, a large frame) gets a slab of two, four or eight times that size. Still larger slabs are not pooled. */
-export const LARGEST_SLAB_BYTES = 8 * SLAB_BYTES
+/** The largest slab that is pooled. It holds the longest stride, or a multicast block. */
+export const LARGEST_SLAB_BYTES = 12 * SLAB_BYTES
+/** The sizes are few, because each needs slabs of its own, and V8 counts them all towards its next collection of the whole heap. */
+const SIZES = [SLAB_BYTES, 3 * SLAB_BYTES, LARGEST_SLAB_BYTES]
 /**
  * The size of the pool: as much as a transfer uses at its peak. With less, four fast transfers allocated half of their slabs anew. Every
  * few allocations triggered a collection of the whole heap, which took a quarter of the CPU.
@@ -36,8 +38,7 @@ export class Slab {
   /** A slab of at least `bytes`. */
   static take(bytes: number): Slab {
     if (bytes > LARGEST_SLAB_BYTES) return new Slab(Buffer.allocUnsafeSlow(bytes), () => undefined)
-    let size = SLAB_BYTES
-    while (size < bytes) size *= 2
+    const size = SIZES.find((one) => one >= bytes)!
     return new Slab(pool.take(size) ?? Buffer.allocUnsafeSlow(size), toPool)
   }
 

@@ -13,7 +13,7 @@ export const BYTES_PER_LANE: number = 64 * 1024 * 1024
 export const MIN_LANE_CONTENT_BYTES: number = 2 * BYTES_PER_LANE
 /** From this length on lanes repay their start on a busy machine too, because they need less CPU for each byte. */
 export const ALWAYS_LANES_BYTES: number = 16 * BYTES_PER_LANE
-const REMEMBERED_RUNS = 4093
+const REMEMBERED_CHUNKS = 65_536
 
 /** One user's hold on the lanes. */
 export interface HeldLanes {
@@ -48,7 +48,7 @@ export class ContentLanes {
   #group: Group | undefined
   /** The groups that some lane has not left yet. A lane that hangs keeps its group here after the last user has gone. */
   readonly #attached: Set<Group> = new Set()
-  /** For recent runs, by their first chunk: one more than the index of the lane that had it. */
+  /** For each recent chunk: one more than the index of the lane that had it. */
   #lastLanes: Uint8Array | undefined
   #turn = 0
 
@@ -92,14 +92,16 @@ export class ContentLanes {
     this.#group?.entries.follow(this.#stored.manifest)
   }
 
-  /** Notes the lane that has a run in its memory. */
-  passed(firstChunk: number, lane: number): void {
-    ;(this.#lastLanes ??= new Uint8Array(REMEMBERED_RUNS))[firstChunk % REMEMBERED_RUNS] = lane + 1
+  /** Notes the lane that has these chunks in its memory. */
+  passed(firstChunk: number, count: number, lane: number): void {
+    const lanes = (this.#lastLanes ??= new Uint8Array(REMEMBERED_CHUNKS))
+    const from = firstChunk % REMEMBERED_CHUNKS
+    lanes.fill(lane + 1, from, from + count).fill(lane + 1, 0, Math.max(0, from + count - REMEMBERED_CHUNKS))
   }
 
   /** The lane that should send a run, among the first `count`. A wrong guess costs only a read of the page cache. */
   laneOf(firstChunk: number, count: number): number {
-    const noted = this.#lastLanes?.[firstChunk % REMEMBERED_RUNS] ?? 0
+    const noted = this.#lastLanes?.[firstChunk % REMEMBERED_CHUNKS] ?? 0
     return (noted > 0 ? noted - 1 : this.#turn++) % count
   }
 

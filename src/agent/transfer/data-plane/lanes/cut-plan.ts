@@ -6,6 +6,7 @@ import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 export interface CutPlan {
   readonly order: SharedArrayBuffer
   readonly averageBytes: number
+  /** The chunks that stay together in memory: those of the longest frame. */
   readonly runChunks: number
   /** The length of the longest block. */
   readonly blockBytes: number

@@ -138,7 +138,7 @@ export class SessionLanes {
       bundle = new IncomingBundle(this.#host, link, token, held, writing, {
         onReport: ({ runs, bytes, diskMs }, lane) => {
           if (diskMs > (QUICK_WRITE_MS * bytes) / 2 ** 20) this.#slowWritesMs += diskMs / this.#receivingLanes
-          for (const { firstChunk } of runs) this.content.passed(firstChunk, lane)
+          for (const { firstChunk, count } of runs) this.content.passed(firstChunk, count, lane)
           this.#owner.intake.fromLane(link, runs)
         },
         onFault: (error) => this.#owner.fail(error),

@@ -35,12 +35,20 @@ export class FrameCipher {
     const bytes = head.length + payload.length + TAG_BYTES
     const slab = this.#slabFor(bytes)
     const target = slab.buffer.subarray(this.#usedBytes, (this.#usedBytes += bytes))
-    slab.retain()
-    socket.write(this.#sealInto(target, head, payload), () => {
+    let isHeld = true
+    const release = (): void => {
+      if (!isHeld) return
+      isHeld = false
       slab.release()
       if (slab === this.#slab && slab.isExclusive) this.#dropSlab()
+    }
+    slab.retain()
+    socket.write(this.#sealInto(target, head, payload), () => {
+      release()
       onWritten()
     })
+    // If the kernel has taken it all, the next link's frame gets the same memory, which is still in the processor's cache.
+    if (socket.writableLength === 0) release()
   }
 
   /** Decrypts the next frame in place. `frame` ends with its tag. If this returns false, the bytes were changed and must not be used. */

@@ -31,7 +31,7 @@ import { isWireError, type WireError } from '../../../../core/wire/wire-error.ts
 import { affordable } from '../../../../system/memory/process-limits.ts'
 import { descriptorOf } from '../../../../system/sockets/system-calls.ts'
 import { descriptors } from '../../../../system/sockets/descriptors.ts'
-import { deliveryRate, tcpTotals } from '../meters/tcp-totals.ts'
+import { deliveryRate, packetsUnderWay, tcpTotals } from '../meters/tcp-totals.ts'
 import { KEY_BYTES } from '../../../../system/native/record-cipher.ts'
 import type { FrameCipher } from './frame-cipher.ts'
 import { FrameReader } from './frame-reader.ts'
@@ -49,7 +49,8 @@ export type { Hello }
  */
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const MAX_UNREAD_PONG_BYTES = 256 * 1024
-/** The most bytes of chunks that wait in this process for the kernel to take them. */
+/** A link takes no further frame while this many bytes of chunks wait for the kernel, on each connection and on all of them. */
+const HELD_BYTES_PER_CONNECTION = 1024 * 1024
 const MAX_HELD_BYTES = affordable(MAX_QUEUED_BYTES)
 /** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22
@@ -183,6 +184,7 @@ export class Link implements LinkOutlet {
     this.heardAt = options.now()
     this.#machine = options.links.open(options, this, this.heardAt)
     this.window = this.#machine.window
+    this.window.isPathEmpty = () => this.window.lanes + this.parallel.size === 0 && packetsUnderWay(this.fd) === 0
     this.#reader = new FrameReader(
       (frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab),
       options.heartbeatMs !== undefined,
@@ -197,6 +199,11 @@ export class Link implements LinkOutlet {
       this.#cipher?.free()
     })
     if (!this.#isHelloDue) this.#machine.start()
+  }
+
+  /** See `LinkMachine.remoteVersion`. */
+  get remoteVersion(): number {
+    return this.#machine.remoteVersion
   }
 
   /** The round trip of the hello, ms; Infinity if it is unknown. */
@@ -443,7 +450,7 @@ export class Link implements LinkOutlet {
   /** Whether more data may be sent now; if not, `onRoom` follows. */
   hasRoom(): boolean {
     if (this.isClosed || !this.window.hasRoom(this.#options.now())) return false
-    this.#isQueueFull = this.#queuedBytes >= MAX_HELD_BYTES
+    this.#isQueueFull = this.#queuedBytes >= Math.min(MAX_HELD_BYTES, this.window.connections * HELD_BYTES_PER_CONNECTION)
     return !this.#isQueueFull
   }
 
@@ -493,6 +500,7 @@ export class Link implements LinkOutlet {
     if (this.isClosed) return Promise.resolve(undefined)
     return new Promise((resolve) => {
       this.#waiting.push(resolve)
+      this.#wake.set(1)
       this.#machine.used(this.#options.now())
       this.#machine.ping(this.#options.now())
     })

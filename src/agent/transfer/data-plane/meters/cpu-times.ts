@@ -5,6 +5,7 @@
  * Elsewhere the event loop's active time stands for the use, and no waits are known.
  */
 import { groupFolders, readSystemFile as read } from '../../../../system/memory/process-limits.ts'
+import { schedulerTimes } from '../../../../system/threads/cpu-wait.ts'
 import type { CpuFacts, ThreadTimes } from './transfer-facts.ts'
 
 /** The times of the calling thread. */
@@ -17,8 +18,8 @@ export function cpuTimes(): CpuFacts {
 
 /** The times of any thread of this process, by its folder in /proc and its event loop. The thread is not woken. */
 export function threadTimes(folder: string | undefined, loop: { eventLoopUtilization(): { active: number } }): ThreadTimes {
-  const [runNs = 0, queuedNs = 0] = folder === undefined ? [] : read(`${folder}/schedstat`).split(' ').map(Number)
-  return { runMs: runNs > 0 ? runNs / 1e6 : loop.eventLoopUtilization().active, queuedMs: queuedNs / 1e6 }
+  const { runMs = 0, queuedMs = 0 } = folder === undefined ? {} : schedulerTimes(folder)
+  return { runMs: runMs > 0 ? runMs : loop.eventLoopUtilization().active, queuedMs }
 }
 
 /** Reads cpu.stat: version 2 of control groups counts microseconds, and version 1 nanoseconds. */

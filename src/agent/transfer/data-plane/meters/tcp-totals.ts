@@ -76,6 +76,11 @@ export function deliveryRate(descriptor: number): number | undefined {
   return info && Number(info.getBigUint64(AT.deliveryRate, true))
 }
 
+/** The packets that the other side's kernel has not acknowledged yet. */
+export function packetsUnderWay(descriptor: number): number | undefined {
+  return infoOf(descriptor)?.getUint32(AT.unacked, true)
+}
+
 /** The payload that a connection has sent, and that it has received in order. */
 export interface TcpBytes {
   /** Before Linux 4.19, only acknowledged bytes count as sent. */

@@ -71,7 +71,7 @@ export class TransferMeter {
     this.#session = session
     this.#node = node
     this.#begunAt = this.#readAt = this.#sentAt = now
-    this.#first = this.#last = this.#totals()
+    this.#first = this.#last = this.#totals(node.cpu())
     this.#lanes = new LaneMeter(session.lanes.content, () => node.laneTimes())
     for (const link of session.peers.links) this.readLink(link)
     this.#noteSettings()
@@ -91,8 +91,13 @@ export class TransferMeter {
     return this.#session.isFinished && now - this.#sentAt > PAUSE_MS
   }
 
+  /** The periodic reading. The CPU times take four files to read, and count only at the end, so a running transfer leaves them out. */
+  tick(now: number): void {
+    this.read(now, this.#session.isFinished)
+  }
+
   /** Reads the totals, unless nothing has happened since the last reading. */
-  read(now: number): void {
+  read(now: number, withCpu: boolean = true): void {
     const session = this.#session
     const hasSent = session.sentBytes !== this.#last.sentBytes
     if (!hasSent && !this.#isPending) return
@@ -106,7 +111,7 @@ export class TransferMeter {
       this.readLink(link)
       this.#isPending ||= link.isSending
     }
-    this.#last = this.#totals()
+    this.#last = this.#totals(withCpu ? this.#node.cpu() : this.#last)
     this.#lanes.read()
     const isExpecting = !session.isFinished && !session.isWaitingForDisk
     if (isExpecting) this.#pauses.read(session.receivedBytes - this.#first.receivedBytes, now)
@@ -196,11 +201,11 @@ export class TransferMeter {
     }
   }
 
-  #totals(): Totals {
+  #totals(cpu: CpuFacts): Totals {
     const session = this.#session
     const { uploadLimit, downloadLimit, offsite, multicast, counts } = this.#node
     return {
-      ...this.#node.cpu(),
+      ...cpu,
       delivery: session.uploadLimit.spentMs,
       upload: uploadLimit.spentMs,
       download: downloadLimit.spentMs,

@@ -64,7 +64,7 @@ export class TransferMeters {
 
   tick(session: Session): void {
     const meter = this.#running.get(session)
-    meter?.read(this.#node.now())
+    meter?.tick(this.#node.now())
     if (meter?.isOver(this.#node.now()) === true) this.end(session)
     else if (meter === undefined && session.sentBytes !== this.#restingAt.get(session)) this.begin(session)
   }

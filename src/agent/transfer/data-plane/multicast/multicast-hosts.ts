@@ -168,7 +168,7 @@ export function originHostOf(
       const sentBytes = session.sentBytes - multicastBytes
       let acknowledgedBytes = sentBytes
       for (const link of peers.links) acknowledgedBytes -= link.window.underWayBytes / compression.shareOn(link)
-      const runBytes = view.runChunks * view.manifest.averageBytes
+      const runBytes = (peer.load.frameRuns ?? 1) * view.runChunks * view.manifest.averageBytes
       return { sentBytes, acknowledgedBytes, runBytes, readableBytes: peer.status().haveBytes, isOriginBusy: busy.isBusy(host.now()) }
     },
     askProgress: (name: string): unknown => peers.invite(name, Uint8Array.of(PROGRESS_QUESTION)),

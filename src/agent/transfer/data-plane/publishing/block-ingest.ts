@@ -45,6 +45,8 @@ const MIN_BLOCK_BYTES = 2 * 1024 * 1024
 const MAX_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(8 * 1024 * 1024))
 /** The length of the blocks that this thread cuts itself. Each of them is signed separately, so they are longer than the minimum. */
 const OWN_BLOCK_BYTES = Math.max(MIN_BLOCK_BYTES, affordable(4 * 1024 * 1024))
+/** A block has this many strides if it may, because the unfinished one at its end is read twice. */
+const BLOCK_STRIDES = 4
 /** Blocks are signed together, one from each lane up to this number. Each signature costs every receiver several wake-ups. */
 const MAX_SIGNED_BLOCKS = 4
 /**
@@ -94,14 +96,16 @@ export class BlockIngest {
 
   constructor(input: BlockInput, author: ManifestAuthor, session: Session) {
     const { averageBytes } = author.manifest
-    const laneBlockBytes = Math.min(MAX_BLOCK_BYTES, Math.max(MIN_BLOCK_BYTES, Math.ceil(input.totalBytes * BLOCK_SHARE)))
+    const { strideChunks } = session.peer
+    const leastBytes = Math.min(MAX_BLOCK_BYTES, BLOCK_STRIDES * strideChunks * averageBytes)
+    const laneBlockBytes = Math.min(MAX_BLOCK_BYTES, Math.max(MIN_BLOCK_BYTES, leastBytes, Math.ceil(input.totalBytes * BLOCK_SHARE)))
     this.#input = input
     this.#author = author
     this.#session = session
     this.#isAlone = input.stream !== undefined
     this.#totalBytes = this.#isAlone ? Infinity : input.totalBytes
-    const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(Math.max(1, input.totalBytes), OWN_BLOCK_BYTES)
-    this.#plan = { order: this.#order.memory, averageBytes, runChunks: session.peer.runChunks, blockBytes, copy: input.copy }
+    const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(Math.max(1, input.totalBytes), Math.max(leastBytes, OWN_BLOCK_BYTES))
+    this.#plan = { order: this.#order.memory, averageBytes, runChunks: strideChunks, blockBytes, copy: input.copy }
   }
 
   /** The content's first `bytes` can be read now. */
@@ -165,7 +169,7 @@ export class BlockIngest {
     const { stored, readAhead, lanes } = this.#session
     if (this.#isAlone) return false
     if (isDownload || totalBytes >= ALWAYS_LANES_BYTES) return true
-    return totalBytes >= MIN_LANE_CONTENT_BYTES && (stored.placedAt === undefined || !readAhead.isOn || lanes.isSending)
+    return totalBytes >= MIN_LANE_CONTENT_BYTES && (stored.placedAt === undefined || lanes.isSending || (!readAhead.isOn && lanes.wouldPay))
   }
 
   get #threads(): number {
@@ -258,12 +262,12 @@ export class BlockIngest {
   #append(): void {
     const author = this.#author
     for (let cut; (cut = this.#early.get(this.#appendedBlocks)) !== undefined; this.#early.delete(this.#appendedBlocks++)) {
-      if (cut.isAside) this.#session.stored.location.kept?.noteKept(author.manifest.knownChunks + author.pendingChunks, cut.lengths.length)
-      for (const [index, length] of cut.lengths.entries()) {
-        const chunk = author.manifest.knownChunks + author.pendingChunks
-        if (index === 0 || chunk % this.#plan.runChunks === 0) this.#session.lanes.content.passed(chunk, cut.lane)
-        author.append(length, cut.hashes.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES))
-      }
+      const { lengths, hashes } = cut
+      const firstChunk = author.manifest.knownChunks + author.pendingChunks
+      if (cut.isAside) this.#session.stored.location.kept?.noteKept(firstChunk, lengths.length)
+      if (this.#held !== undefined) this.#session.lanes.content.passed(firstChunk, lengths.length, cut.lane)
+      for (let index = 0; index < lengths.length; index++)
+        author.append(lengths[index]!, hashes.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES))
       if (this.#unsigned.blocks++ === 0) this.#unsigned.since = performance.now()
     }
   }

@@ -27,7 +27,7 @@ async function read(
   const { store } = await openSample(t, fastDirectory(t))
   const session = {
     ended: t.signal,
-    peer: { runChunks: 4 },
+    peer: { strideChunks: 4 },
     use: () => () => undefined,
     manifestGrew: onBatch,
     appended: () => undefined,

@@ -12,7 +12,9 @@ import { Payload, Slab } from '../buffers/slabs.ts'
 import { Stopwatch } from '../meters/stopwatch.ts'
 
 const RELAY_CACHE_BYTES = affordable(4 * 1024 * 1024)
+/** A link begins no further read while this many run, or this many bytes are being read. */
 const MAX_READS_PER_LINK = 4
+const MAX_READ_BYTES_PER_LINK = 1024 * 1024
 /** With more unwritten bytes than this, the session takes no more from the network or from a local supply. */
 const MAX_UNWRITTEN_BYTES = affordable(4 * 1024 * 1024)
 
@@ -25,8 +27,8 @@ export class ContentIo {
   readonly #fail: (error: unknown) => void
   /** Told after chunks were written. */
   readonly #written: () => void
-  readonly #cache: RelayCache = new RelayCache(RELAY_CACHE_BYTES)
-  readonly #reads: Map<Link, number> = new Map()
+  readonly #cache: RelayCache = new RelayCache(RELAY_CACHE_BYTES, (chunk) => this.#stored.manifest.chunkOffset(chunk))
+  readonly #reads: Map<Link, { count: number; bytes: number }> = new Map()
   readonly #held: Map<Link, () => void> = new Map()
   /** Called when the disk has caught up. */
   readonly #waiting: (() => void)[] = []
@@ -131,7 +133,8 @@ export class ContentIo {
 
   /** Whether a link has reached its limit of running reads. */
   isBusy(link: Link): boolean {
-    return (this.#reads.get(link) ?? 0) >= MAX_READS_PER_LINK
+    const reads = this.#reads.get(link)
+    return reads !== undefined && (reads.count >= MAX_READS_PER_LINK || reads.bytes >= MAX_READ_BYTES_PER_LINK)
   }
 
   /** Returns recently received chunks if they are still cached. The caller gets one use of the payload. */
@@ -141,7 +144,10 @@ export class ContentIo {
 
   /** Chunks from the disk for a link; undefined when they are gone. Meanwhile they take `wireBytes` of its window. */
   async read(link: Link, firstChunk: number, count: number, bytes: number, wireBytes: number = bytes): Promise<Payload | undefined> {
-    this.#reads.set(link, (this.#reads.get(link) ?? 0) + 1)
+    const reads = this.#reads.get(link) ?? { count: 0, bytes: 0 }
+    this.#reads.set(link, reads)
+    reads.count++
+    reads.bytes += bytes
     const unreserve = link.reserve(wireBytes)
     const slab = Slab.take(bytes)
     const view = slab.buffer.subarray(0, bytes)
@@ -156,7 +162,8 @@ export class ContentIo {
       return undefined
     } finally {
       unreserve()
-      if (this.#reads.has(link)) this.#reads.set(link, (this.#reads.get(link) ?? 1) - 1)
+      reads.count--
+      reads.bytes -= bytes
     }
   }
 

@@ -9,7 +9,7 @@ import { CHUNKS_PER_PAGE, LIVE_MEDIA_TYPE } from '../../../../core/content/limit
 import { equalBytes } from '../../../../core/lib/bytes.ts'
 import type { ContentView, ManifestParts } from '../../../../core/swarm/content-view.ts'
 import type { ManifestPart } from '../../../../core/swarm/frames.ts'
-import { runChunksFor } from '../../../../core/swarm/geometry.ts'
+import { runChunksFor, strideRunsFor } from '../../../../core/swarm/geometry.ts'
 import { lowerMedian } from '../../../../core/multicast/choice/rate-window.ts'
 import type { LinkRate } from '../plane-types.ts'
 
@@ -61,6 +61,10 @@ export class ManifestView implements ContentView {
   get runChunks(): number {
     if (this.isLive) return 1
     return runChunksFor(this.manifest.expectedBytes, this.manifest.averageBytes, this.#swarm?.peers, this.#swarm?.bytesPerSec)
+  }
+
+  get strideRuns(): number {
+    return this.isLive ? 1 : strideRunsFor(this.manifest.expectedBytes, this.runChunks * this.manifest.averageBytes, this.#swarm?.peers)
   }
 
   rangeBytes(first: number, count: number): number {

@@ -15,6 +15,7 @@ function setUp(t: TestContext) {
     tripMs: () => state.tripMs,
     unsentBytes: () => state.unsentBytes,
     isRead: () => state.isRead,
+    offsetOf: (chunk) => 2 * chunk,
   })
   /** Asks for a turn with two blocks unsent, and has the peers take them after so long. Returns whether the reading waited until then. */
   const waitsFor = async (ms: number): Promise<boolean> => {
@@ -46,7 +47,7 @@ test('the reading leaves slow peers behind after a few blocks, and frees the kep
   await readAhead.turn(BLOCK_BYTES)
   readAhead.keep(0, 4, run())
   const waits: boolean[] = []
-  for (let block = 0; block < 6; block++) waits.push(await waitsFor(400))
+  for (let block = 0; block < 6; block++) waits.push(await waitsFor(550))
   assert.deepEqual(waits, [true, true, true, false, false, false])
   assert.deepEqual([state.freed, readAhead.isOn], [1, false])
 })
@@ -84,7 +85,11 @@ test('a run is handed out once, and those that no peer needs are freed at the en
   const { state, readAhead, run } = setUp(t)
   await readAhead.turn(BLOCK_BYTES)
   for (const firstChunk of [0, 4]) readAhead.keep(firstChunk, 4, run())
-  assert.notEqual(readAhead.take(0, 4), undefined)
+  const parts = [readAhead.take(0, 1), readAhead.take(1, 3)]
+  assert.deepEqual(
+    parts.map((part) => part?.bytes.length),
+    [2, 6],
+  )
   assert.equal(readAhead.take(0, 4), undefined)
   readAhead.look()
   assert.equal(state.freed, 0)

@@ -4,8 +4,8 @@
  *
  * That cost matters only at a quick rate. So if the peers turn out slow or do not come, the rest is read at once.
  */
+import { RelayCache, type OffsetOf } from '../buffers/relay-cache.ts'
 import type { Payload } from '../buffers/slabs.ts'
-import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 
 /** The view of its session that `ReadAhead` needs. */
 export interface Sending {
@@ -17,17 +17,22 @@ export interface Sending {
   unsentBytes(): number
   /** Whether the whole content was read. */
   isRead(): boolean
+  readonly offsetOf: OffsetOf
 }
 
-/** The peers may fall behind a quick rate by this long. The first peer has half of this time to join. */
+/** Below this rate, reading and hashing each run twice takes less than a hundredth of a core. */
+export const MIN_BYTES_PER_SEC = 12_000_000
+/** The peers may fall behind that rate by this long. The first peer has half of this time to join. */
 const GRACE_MS = 1000
 /** A kept run holds the memory of its whole block, so it is freed once this many further blocks have been read. */
 const KEPT_BLOCKS = 4
 
 export class ReadAhead {
   readonly #sending: Sending
-  /** The kept runs by their first chunks, oldest first. */
-  readonly #runs: Map<number, { readonly count: number; readonly run: Payload; readonly block: number }> = new Map()
+  readonly #runs: RelayCache
+  /** The end of the runs that were kept before each of the last blocks, oldest first. */
+  readonly #ends: number[] = []
+  #keptTo = 0
   #blocks = 0
   #begunAt: number | undefined
   /** How much longer the reading may wait. Each block adds its time at a quick rate. */
@@ -39,6 +44,7 @@ export class ReadAhead {
 
   constructor(sending: Sending) {
     this.#sending = sending
+    this.#runs = new RelayCache(Infinity, sending.offsetOf)
   }
 
   /** Whether the reading follows the peers. */
@@ -58,24 +64,23 @@ export class ReadAhead {
     const bytesPerMs = (this.#blocks * blockBytes) / Math.max(GRACE_MS, now - (this.#begunAt ??= now))
     // A peer clears a chunk a round trip after it was read. The second round trip lets the rate grow.
     const leadBytes = blockBytes + 2 * (tripMs ?? 0) * bytesPerMs
-    this.#creditMs = Math.min(GRACE_MS, this.#creditMs + (1000 * blockBytes) / QUICK_BYTES_PER_SEC)
+    this.#creditMs = Math.min(GRACE_MS, this.#creditMs + (1000 * blockBytes) / MIN_BYTES_PER_SEC)
     if (this.isOn && this.#sending.unsentBytes() > leadBytes)
       await this.#waitForPeers(leadBytes, tripMs === undefined ? GRACE_MS / 2 : this.#creditMs)
-    this.#freeBefore(++this.#blocks - KEPT_BLOCKS + 1)
+    this.#blocks++
+    if (this.#ends.push(this.#keptTo) >= KEPT_BLOCKS) this.#runs.dropBefore(this.#ends.shift()!)
   }
 
   /** Takes over one use of a run that this thread has cut in its last turn. */
   keep(firstChunk: number, count: number, run: Payload): void {
-    if (this.isOn && this.#blocks > 0) this.#runs.set(firstChunk, { count, run, block: this.#blocks })
-    else run.release()
+    if (!this.isOn || this.#blocks === 0) return run.release()
+    this.#runs.add(firstChunk, count, run)
+    this.#keptTo = firstChunk + count
   }
 
-  /** A run that is still kept. The caller takes over its use. */
+  /** Chunks that are still kept. The caller gets one use of them. */
   take(firstChunk: number, count: number): Payload | undefined {
-    const kept = this.#runs.get(firstChunk)
-    if (kept?.count !== count) return undefined
-    this.#runs.delete(firstChunk)
-    return kept.run
+    return this.#runs.take(firstChunk, count)
   }
 
   /** Checks whether the reading can go on. Call it when chunks may have been sent, or a peer may have found them on its own disk. */
@@ -87,14 +92,14 @@ export class ReadAhead {
 
   /** Call when the reading has ended. Resolves once no run is kept any more, because the peers have taken them all or were too slow. */
   async drain(): Promise<void> {
-    if (this.#runs.size > 0) await this.#waitForPeers(0, GRACE_MS)
+    if (!this.#runs.isEmpty) await this.#waitForPeers(0, GRACE_MS)
     this.end()
   }
 
   /** Frees the kept runs. From now on the reading does not wait for peers. */
   end(): void {
     this.#isOver = true
-    this.#freeBefore(Infinity)
+    this.#runs.clear()
     this.#goOn()
   }
 
@@ -102,14 +107,6 @@ export class ReadAhead {
     this.#wait ??= { leadBytes, since: performance.now(), timer: setTimeout(() => this.end(), limitMs), readers: [] }
     const { readers } = this.#wait
     return new Promise((resolve) => readers.push(resolve))
-  }
-
-  #freeBefore(firstBlock: number): void {
-    for (const [firstChunk, { run, block }] of this.#runs) {
-      if (block >= firstBlock) return
-      this.#runs.delete(firstChunk)
-      run.release()
-    }
   }
 
   #goOn(): void {

@@ -3,7 +3,8 @@
  * announced themselves. It turns their messages and the ends of their links into inputs of the machines.
  */
 import { Random } from '../../../../core/lib/random.ts'
-import { type AnnounceMessage, type SwarmMessage } from '../../../../core/swarm/frames.ts'
+import type { AnnounceMessage, PlanMessage, SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { OLDEST_VERSION } from '../../../../core/swarm/links/link-frames.ts'
 import { isOutboundAddress } from '../../../../core/lib/outbound-address.ts'
 import type { PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import type { Fault, Probe, TrackerInput, TrackerOutput, Verdict } from '../../../../core/swarm/planning/tracker-types.ts'
@@ -74,12 +75,13 @@ export class SessionPeers {
     if (this.tracker !== undefined) return
     const { host, view, swarmId, multicast, peer } = this.#session
     const { name, stripes, maxNeighbours } = host.options
-    const { runChunks, manifest } = view
+    const { runChunks, strideRuns, manifest } = view
     this.tracker = new SwarmTracker({
       originId: name,
       originAddress: host.address(),
       originZone: peer.options.zone,
       runChunks,
+      strideRuns,
       runBytes: runChunks * manifest.averageBytes,
       isLive: view.isLive,
       canMesh: true,
@@ -178,7 +180,8 @@ export class SessionPeers {
     const { host, swarmId, peer } = this.#session
     switch (output.type) {
       case 'plan': {
-        this.#tracked.get(output.to)?.send(swarmId, output.message)
+        const link = this.#tracked.get(output.to)
+        link?.send(swarmId, link.remoteVersion > OLDEST_VERSION ? output.message : withoutStride(output.message))
         return peer.handle({ type: 'planned', to: output.to, plan: output.message, rank: output.rank }, host.now())
       }
       case 'send': {
@@ -262,9 +265,10 @@ export class SessionPeers {
     }
     this.#tracked.set(link.name, link)
     const { peer, sentBytes, uploadBytesPerSec, host, readAhead, yielding } = session
-    const { cpuWaitMs, haveBytes, isHeldUp } = peer.load
+    const { cpuWaitMs, haveBytes, isHeldUp, frameRuns } = peer.load
     const origin = {
       cpuWaitMs,
+      frameRuns,
       haveBytes,
       isHeldUp: isHeldUp || readAhead.isWaiting,
       limitBytesPerSec: uploadBytesPerSec,
@@ -365,6 +369,11 @@ export class SessionPeers {
     if (this.#session.isFinished) this.contact.end()
     this.#session.handle({ type: 'tracker', isUp: false })
   }
+}
+
+/** The same stripes for an agent of 0.6.0: each stride is one run there. */
+function withoutStride({ strideRuns = 1, ...plan }: PlanMessage): PlanMessage {
+  return { ...plan, runChunks: plan.runChunks * strideRuns }
 }
 
 /** Decodes the error in the reason of a `close`, if the reason is one. */

@@ -20,7 +20,6 @@ import { unlessAborted, whenAborted } from '../../../../system/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Payload, Slab } from '../buffers/slabs.ts'
 import { SessionCompression } from '../compression/session-compression.ts'
-import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Run } from '../lanes/thread/run-records.ts'
@@ -33,7 +32,7 @@ import { PeerBytes } from '../meters/peer-bytes.ts'
 import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'
 import { expectSwarm, ManifestView } from './manifest-view.ts'
-import { ReadAhead } from './read-ahead.ts'
+import { MIN_BYTES_PER_SEC, ReadAhead } from './read-ahead.ts'
 import type { SessionHost, SessionState } from './swarm-session-host.ts'
 import { SessionIntake } from './session-intake.ts'
 import { SessionPeers } from './session-peers.ts'
@@ -133,10 +132,11 @@ export class Session implements SessionState {
       () => this.arrivals.look(),
     )
     this.readAhead = new ReadAhead({
-      mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= QUICK_BYTES_PER_SEC,
+      mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= MIN_BYTES_PER_SEC,
       tripMs: () => this.peers.nearestMs,
       unsentBytes: () => this.peer.unsentChunks * stored.manifest.averageBytes,
       isRead: () => this.peer.isDone,
+      offsetOf: (chunk) => stored.manifest.chunkOffset(chunk),
     })
     this.lanes = new SessionLanes(host.lanes, this)
     this.#releaseHold = stored.hold('a transfer', {

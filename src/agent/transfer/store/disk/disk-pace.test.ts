@@ -6,12 +6,13 @@ import { Pace } from './disk-pace.ts'
 import { temporaryDirectory } from '../testing/store-fixture.ts'
 
 /** A pace whose clock and turns the test moves. */
-function makePace(): { pace: Pace; clock: { now: number }; turn: () => void } {
-  const clock = { now: 0 }
+function makePace(): { pace: Pace; clock: { now: number; cpuWaitMs: number }; turn: () => void } {
+  const clock = { now: 0, cpuWaitMs: 0 }
   let waiting: (() => void)[] = []
   const pace = new Pace(
     () => clock.now,
     (work) => waiting.push(work),
+    () => clock.cpuWaitMs,
   )
   const turn = (): void => {
     for (const work of waiting) work()
@@ -41,6 +42,17 @@ test('after a slow call others block again in a moment, after several in a row o
   )
   clock.now += 10_000
   assert.equal(pauseAfterSlow(), 50)
+})
+
+test('a call that has only waited for a processor is not slow, unless it takes very long', () => {
+  const { pace, clock, turn } = makePace()
+  const isQuickAfter = (ms: number, cpuWaitMs: number): boolean => {
+    clock.now += 10_000
+    turn()
+    pace.call(() => Object.assign(clock, { now: clock.now + ms, cpuWaitMs: clock.cpuWaitMs + cpuWaitMs }))
+    return pace.isQuick()
+  }
+  assert.deepEqual([isQuickAfter(50, 48), isQuickAfter(50, 20), isQuickAfter(500, 500)], [true, false, false])
 })
 
 test('a slow call that fails counts as slow', () => {

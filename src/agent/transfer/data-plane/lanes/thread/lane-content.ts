@@ -43,7 +43,7 @@ export class LaneContent {
     this.tools = tools
     this.#isOrigin = role !== 'relay'
     this.keepsBytes = affordable(KEEPS_BYTES[role])
-    this.#cache = new RelayCache(this.keepsBytes)
+    this.#cache = new RelayCache(this.keepsBytes, (chunk) => entries.offset(chunk))
   }
 
   /** A cutter whose runs this content keeps. */

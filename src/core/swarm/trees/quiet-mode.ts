@@ -1,0 +1,77 @@
+/**
+ * Decides when a peer of the trees is quiet (docs/specs/02-swarm.md §5). A quiet peer dials only its parents, and announces its chunks
+ * rarely. Further neighbours and announcements serve only the repair of gaps, and on quick links they cost as much CPU as the runs do.
+ *
+ * A peer is quiet while each stripe brings long frames without a pause. Slow links and slow relays shorten or delay the frames, so the
+ * peers below them leave the mode without being told.
+ */
+import type { PeerState } from '../peer-state.ts'
+
+/** The longest pause between two long frames of a stripe, ms. */
+const MAX_PAUSE_MS = 1000
+/** This many short frames in a row end the mode. A few come by chance, such as the rest of a stride. */
+const SHORT_FRAMES = 8
+/** The first run has this long to come, ms. The frames then have as long to grow, or until this many have come. */
+const START_MS = 1500
+const START_FRAMES = 48
+/** After a trouble the peer stays out of the mode for this long, ms. */
+const TROUBLE_MS = 1000
+/** After another peer has dialled this one or made a request, this one announces as usual for so long, ms. */
+const NEEDED_MS = 3000
+
+export class QuietMode {
+  readonly #state: PeerState
+  /** For each stripe, when its parent last sent a long frame, ms. */
+  #longAt: number[] = []
+  #startsUntil: number | undefined
+  #frames = 0
+  #shortFrames = 0
+  #troubledUntil = -Infinity
+  #neededUntil = -Infinity
+
+  constructor(state: PeerState) {
+    this.#state = state
+  }
+
+  planned(now: number): void {
+    const { stripes, strideRuns } = this.#state
+    if (this.#longAt.length !== stripes || strideRuns === 1) this.#longAt = new Array<number>(stripes).fill(-Infinity)
+    this.#startsUntil ??= now + START_MS
+  }
+
+  /** A stripe's parent has sent a frame of this many runs. */
+  arrived(stripe: number, runs: number, now: number): void {
+    if (++this.#frames === 1) this.#startsUntil = now + START_MS
+    else if (this.#frames === START_FRAMES) this.#startsUntil = now
+    this.#shortFrames = runs > 1 ? 0 : this.#shortFrames + 1
+    if (runs > 1) this.#longAt[stripe] = now
+  }
+
+  /** Some run will not come from a parent, or no tracker could name another parent. */
+  troubled(now: number): void {
+    this.#troubledUntil = now + TROUBLE_MS
+  }
+
+  /** Another peer may need chunks from this one. That is no reason to dial, or a single trouble would spread to all. */
+  needed(now: number): void {
+    if (this.#isFlowing(now)) this.#neededUntil = now + NEEDED_MS
+  }
+
+  isOn(now: number): boolean {
+    return this.#isPossible(now) && this.#isFlowing(now) && now >= this.#neededUntil
+  }
+
+  /** Whether the peer dials only its parents. It does so at the start too, until it is known whether the frames become long. */
+  defersDials(now: number): boolean {
+    return this.#isPossible(now) && (this.#isFlowing(now) || now < (this.#startsUntil ?? 0))
+  }
+
+  #isFlowing(now: number): boolean {
+    return this.#longAt.length > 0 && this.#shortFrames < SHORT_FRAMES && now - Math.min(...this.#longAt) < MAX_PAUSE_MS
+  }
+
+  #isPossible(now: number): boolean {
+    const { strideRuns, isDone, heldFrom } = this.#state
+    return strideRuns > 1 && !isDone && heldFrom === Infinity && now >= this.#troubledUntil
+  }
+}
