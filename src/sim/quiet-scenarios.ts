@@ -50,9 +50,9 @@ export const QUIET_SCENARIOS: readonly Scenario[] = [
     'a relay is cut off for a moment, and all become quiet again',
     {
       within: 1.5,
-      quietAt: 5 * FAULT_MS,
+      quietAt: 3.6 * FAULT_MS,
       befall: (world) => world.network.at(FAULT_MS / 3, () => world.outage(RELAYS[0]! + 1, false, 200)),
     },
-    900,
+    570,
   ),
 ]

@@ -17,7 +17,7 @@ function after(ms: number, rate: number, cpuWaitMs = 1): FrameLength {
 
 test('frames are long on quick links, and on moderate ones only while the cores are busy', () => {
   const runs = (rate: number, cpuWaitMs?: number): number => after(3000, rate, cpuWaitMs).runs(RUN_CHUNKS, 2, 3000)
-  assert.deepEqual([runs(1000), runs(6000), runs(60_000)], [1, 1, 8])
+  assert.deepEqual([runs(1000), runs(6000), runs(60_000)], [1, 1, 4])
   assert.deepEqual([runs(1000, 20), runs(6000, 20)], [1, 8])
 })
 

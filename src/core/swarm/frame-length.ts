@@ -10,7 +10,7 @@ import { powerOfTwoBelow } from './geometry.ts'
 import { SHORT_WAIT_MS, SHORTAGE_MS } from './judging/measures.ts'
 
 /** A frame holds at most the bytes that the node sends in this time, ms. */
-const FRAME_MS = 10
+const FRAME_MS = 5
 const BUSY_FRAME_MS = 100
 /** Below this rate the frames are too few to be the reason for busy cores, bytes per ms. */
 const MIN_BUSY_RATE = 3000

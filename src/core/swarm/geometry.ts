@@ -19,7 +19,7 @@ const RUNS_PER_LEVEL = 64
 const STRIDES_PER_LEVEL = 32
 const MAX_STRIDE_RUNS = 8
 /** A content that allows only shorter strides has few runs, and gains too little. */
-const MIN_STRIDE_BYTES = 128 * 1024
+const MIN_STRIDE_BYTES = 256 * 1024
 const MAX_STRIDE_BYTES = 2 * 1024 * 1024
 /** The size and the number of peers that are assumed where they are unknown. */
 const USUAL_BYTES = 64 * 1024 * 1024

@@ -119,8 +119,8 @@ export class Neighbourhood {
 
   // ---- connecting ----
 
-  /** Connects to the parents that the plan names. Its other peers wait for `dialFurther`. */
-  follow(plan: PlanMessage, now: number): void {
+  /** Connects to the peers that the plan names. With `defersDials`, those that are not parents wait for `dialFurther`. */
+  follow(plan: PlanMessage, defersDials: boolean, now: number): void {
     const state = this.#state
     const before = [...state.neighbours.values()].filter(({ id }) => this.#contacts.isPlanned(id))
     this.#contacts.plan(plan.peers)
@@ -141,7 +141,7 @@ export class Neighbourhood {
         // mesh, which has none. Others do when they must.
         const isParent =
           state.parents.includes(peer.id) || (peer.isOrigin && state.isOutbound && mesh !== undefined && peer === plan.peers[0])
-        if (isParent) state.emit({ type: 'connect', id: peer.id, address: peer.address })
+        if (isParent || (!peer.isOrigin && !defersDials)) state.emit({ type: 'connect', id: peer.id, address: peer.address })
         else if (!peer.isOrigin) this.#further.push(peer)
       } else if (peer.isOrigin && !neighbour.isOrigin) {
         state.availability.remove(neighbour.announced, state.contentEnd())

@@ -342,13 +342,14 @@ export class SwarmPeer {
     if (plan.mesh !== undefined) this.#useMesh()
     else if (this.isMesh) this.#useTrees(now)
     state.strideRuns = plan.strideRuns ?? 1
-    if (strideChunks !== this.strideChunks) for (const neighbour of state.neighbours.values()) neighbour.isStale = neighbour.mask !== 0
+    if (strideChunks !== this.strideChunks && plan.mesh === undefined)
+      for (const neighbour of state.neighbours.values()) neighbour.isStale = neighbour.mask !== 0
     state.stripes = plan.stripes
     this.#quiet.planned(now)
     state.parents = plan.parents.map((index) => (index < 0 ? undefined : plan.peers[index]?.id))
     if (state.parents.join() !== lastParents.join()) state.strategy.reporting.parentsChanged?.()
     this.#downloads.planned(plan, lastParents, now)
-    this.#neighbourhood.follow(plan, now)
+    this.#neighbourhood.follow(plan, this.#quiet.defersDials(now), now)
     this.#checkQuiet(now)
     for (const neighbour of state.neighbours.values()) this.#subscribe(neighbour, now)
     this.#downloads.pickSoon(now)

@@ -110,14 +110,14 @@ function chooseNext(
   const isAskedsTurn = neighbour.freshInTurn >= FRESH_PER_ASKED
   const first = isAskedsTurn
     ? takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
-    : takeFresh(neighbour, have, endOf, holdFrom)
+    : takeFresh(neighbour, have, runChunks, endOf, holdFrom)
   if (first !== undefined) {
     neighbour.freshInTurn = isAskedsTurn ? 0 : neighbour.freshInTurn + 1
     return first
   }
   neighbour.freshInTurn = 0
   const second = isAskedsTurn
-    ? takeFresh(neighbour, have, endOf, holdFrom)
+    ? takeFresh(neighbour, have, runChunks, endOf, holdFrom)
     : takeAsked(neighbour.asked, neighbour.served, have, runChunks, mostAsked)
   return second ?? takeScanned(neighbour, have, Math.min(known, holdFrom), endOf)
 }
@@ -150,8 +150,8 @@ export function takeAsked(
   return undefined
 }
 
-/** Takes the oldest fresh range, and those that continue it. */
-function takeFresh(neighbour: Neighbour, have: Bitfield, endOf: FrameEnd, holdFrom: number): ChunkRange | undefined {
+/** Takes the oldest fresh range, and the runs that continue it. */
+function takeFresh(neighbour: Neighbour, have: Bitfield, runChunks: number, endOf: FrameEnd, holdFrom: number): ChunkRange | undefined {
   const { served } = neighbour
   const limit = Math.min(neighbour.clearTo, holdFrom)
   let from = 0
@@ -160,7 +160,7 @@ function takeFresh(neighbour: Neighbour, have: Bitfield, endOf: FrameEnd, holdFr
   while (neighbour.hasFresh()) {
     const first = neighbour.fresh[neighbour.freshHead]!
     const end = first + neighbour.fresh[neighbour.freshHead + 1]!
-    if (end > limit || (to > from && (first !== to || to >= most))) break
+    if (end > limit || (to > from && (first !== to || to >= most || to % runChunks !== 0))) break
     if (to === from) {
       for (from = first; from < end && (served.has(from) || !have.has(from));) from++
       to = from

@@ -36,7 +36,11 @@ export class SitePlans {
 
   constructor(host: GroupHost) {
     // The root has no address and no zone here, so it is at another site than the machines. Its distance says nothing about theirs.
-    this.#host = { ...host, options: { ...host.options, originAddress: '', originZone: '', pathMs: () => 0 }, isDueToSites: () => false }
+    this.#host = {
+      ...host,
+      options: { ...host.options, originAddress: '', originZone: '', pathMs: () => 0, strideRuns: undefined },
+      isDueToSites: () => false,
+    }
     this.suppliers = new SiteSuppliers(host.options, (feed) => {
       this.#moved.add(feed)
       this.#changed.add(feed as Site)

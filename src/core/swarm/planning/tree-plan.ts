@@ -117,7 +117,7 @@ export class TreePlan {
   }
 
   #planOf(node: ForestNode): PlanMessage {
-    const { originId, originAddress, runChunks, strideRuns } = this.#options
+    const { originId, originAddress, runChunks, strideRuns = 1 } = this.#options
     const peers: PeerAddress[] = [{ id: originId, address: originAddress, isOrigin: true }]
     const index = (id: string): number => {
       const found = peers.findIndex((other) => other.id === id)
@@ -128,7 +128,7 @@ export class TreePlan {
     const parents = node.parents.map((parent) => (parent === undefined ? -1 : index(parent.id)))
     const member = this.#members.get(node.id)!
     // The first peers had few others to choose from, and later ones do not dial them while those are quiet.
-    if (strideRuns !== undefined && strideRuns > 1 && member.extra.size < this.#limits.extraNeighbours) this.#giveNeighbours(member)
+    if (strideRuns > 1 && member.extra.size < this.#limits.extraNeighbours) this.#giveNeighbours(member)
     for (const id of member.extra) index(id)
     if (node.parents.includes(this.forest.origin)) {
       // The origin withholds the chunks that it gave to earlier children, so the plan names those children. They may be in another zone,
@@ -137,7 +137,7 @@ export class TreePlan {
       for (const id of earlier) index(id)
       this.#roots = [...earlier, node.id]
     }
-    return { type: 'plan', runChunks, strideRuns, stripes: this.#limits.stripes, parents, peers }
+    return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers, ...(strideRuns > 1 && { strideRuns }) }
   }
 
   /**

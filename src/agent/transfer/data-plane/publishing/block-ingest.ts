@@ -234,7 +234,8 @@ export class BlockIngest {
     this.#onDealt?.()
 
     const { stored, readAhead } = this.#session
-    if (stored.placedAt !== undefined) await meter.held(readAhead.turn(blockBytes), this.#threads)
+    const isPaced = stored.placedAt !== undefined || (this.#input.isDownload && this.#session.isReadForPeers)
+    if (isPaced) await meter.held(readAhead.turn(blockBytes), this.#threads)
     const aside = await stored.location.kept?.fileFor(rangesFrom, end, readAhead.isOn)
     if (abort.signal.aborted) return aside?.release()
     const dealt = { ...block, aside: aside?.file }

@@ -28,6 +28,10 @@ export class Arrivals {
     this.#want = want
   }
 
+  get hasReaders(): boolean {
+    return this.#readers.size > 0
+  }
+
   /** Resolves once the range is here, up to the content's end. Rejects with the signal's reason, or with the error given to `end`. */
   wait(offset: number, length: number, signal: AbortSignal): Promise<void> {
     if (this.#isHere(offset, length)) return Promise.resolve()

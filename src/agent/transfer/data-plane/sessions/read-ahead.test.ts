@@ -47,8 +47,8 @@ test('the reading leaves slow peers behind after a few blocks, and frees the kep
   await readAhead.turn(BLOCK_BYTES)
   readAhead.keep(0, 4, run())
   const waits: boolean[] = []
-  for (let block = 0; block < 6; block++) waits.push(await waitsFor(550))
-  assert.deepEqual(waits, [true, true, true, false, false, false])
+  for (let block = 0; block < 8; block++) waits.push(await waitsFor(400))
+  assert.deepEqual(waits, [true, true, true, true, true, true, false, false])
   assert.deepEqual([state.freed, readAhead.isOn], [1, false])
 })
 

@@ -1,11 +1,12 @@
 /**
  * Keeps the reading of a sender's files just ahead of the sending. A run that leaves memory unsent has to be read and hashed again, because
- * anybody may have changed its file.
+ * anybody may have changed its file. The cutting of a delivery's download follows the sending too, which saves a second read.
  *
  * That cost matters only at a quick rate. So if the peers turn out slow or do not come, the rest is read at once.
  */
 import { RelayCache, type OffsetOf } from '../buffers/relay-cache.ts'
 import type { Payload } from '../buffers/slabs.ts'
+import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 
 /** The view of its session that `ReadAhead` needs. */
 export interface Sending {
@@ -20,10 +21,10 @@ export interface Sending {
   readonly offsetOf: OffsetOf
 }
 
-/** Below this rate, reading and hashing each run twice takes less than a hundredth of a core. */
-export const MIN_BYTES_PER_SEC = 12_000_000
-/** The peers may fall behind that rate by this long. The first peer has half of this time to join. */
+/** The peers may fall behind a quick rate by this long. The first peer has half of this time to join. */
 const GRACE_MS = 1000
+/** At the start they may fall behind by this long, because their links open and their code is not compiled yet. */
+const START_GRACE_MS = 2000
 /** A kept run holds the memory of its whole block, so it is freed once this many further blocks have been read. */
 const KEPT_BLOCKS = 4
 
@@ -36,7 +37,7 @@ export class ReadAhead {
   #blocks = 0
   #begunAt: number | undefined
   /** How much longer the reading may wait. Each block adds its time at a quick rate. */
-  #creditMs = GRACE_MS
+  #creditMs = START_GRACE_MS
   #wait:
     | { readonly leadBytes: number; readonly since: number; readonly timer: NodeJS.Timeout; readonly readers: (() => void)[] }
     | undefined
@@ -64,7 +65,8 @@ export class ReadAhead {
     const bytesPerMs = (this.#blocks * blockBytes) / Math.max(GRACE_MS, now - (this.#begunAt ??= now))
     // A peer clears a chunk a round trip after it was read. The second round trip lets the rate grow.
     const leadBytes = blockBytes + 2 * (tripMs ?? 0) * bytesPerMs
-    this.#creditMs = Math.min(GRACE_MS, this.#creditMs + (1000 * blockBytes) / MIN_BYTES_PER_SEC)
+    const mostMs = Math.max(GRACE_MS, START_GRACE_MS - (now - this.#begunAt))
+    this.#creditMs = Math.min(mostMs, this.#creditMs + (1000 * blockBytes) / QUICK_BYTES_PER_SEC)
     if (this.isOn && this.#sending.unsentBytes() > leadBytes)
       await this.#waitForPeers(leadBytes, tripMs === undefined ? GRACE_MS / 2 : this.#creditMs)
     this.#blocks++

@@ -20,6 +20,7 @@ import { unlessAborted, whenAborted } from '../../../../system/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
 import type { Payload, Slab } from '../buffers/slabs.ts'
 import { SessionCompression } from '../compression/session-compression.ts'
+import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Run } from '../lanes/thread/run-records.ts'
@@ -32,7 +33,7 @@ import { PeerBytes } from '../meters/peer-bytes.ts'
 import { Arrivals } from './arrivals.ts'
 import { ContentIo } from './content-io.ts'
 import { expectSwarm, ManifestView } from './manifest-view.ts'
-import { MIN_BYTES_PER_SEC, ReadAhead } from './read-ahead.ts'
+import { ReadAhead } from './read-ahead.ts'
 import type { SessionHost, SessionState } from './swarm-session-host.ts'
 import { SessionIntake } from './session-intake.ts'
 import { SessionPeers } from './session-peers.ts'
@@ -106,6 +107,7 @@ export class Session implements SessionState {
   readonly #end: AbortController = new AbortController()
   readonly #waiters: Set<Waiter> = new Set()
   readonly #idleMs: number
+  readonly #isDelivered: boolean
   #users = 0
   #sentAt = -Infinity
   /** By the clock of timeouts. */
@@ -120,6 +122,7 @@ export class Session implements SessionState {
     this.swarmId = swarmId
     this.stored = stored
     this.isOrigin = isOrigin
+    this.#isDelivered = (receivers ?? 0) > 0
     this.uploadLimit = host.uploadLimitOf(swarmId)
     this.priorities = this.#makePriorities()
     this.#idleSince = host.timeouts.now()
@@ -132,7 +135,7 @@ export class Session implements SessionState {
       () => this.arrivals.look(),
     )
     this.readAhead = new ReadAhead({
-      mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= MIN_BYTES_PER_SEC,
+      mayBeQuick: () => (receivers ?? this.peer.neighbours.size) > 0 && this.uploadBytesPerSec >= QUICK_BYTES_PER_SEC,
       tripMs: () => this.peers.nearestMs,
       unsentBytes: () => this.peer.unsentChunks * stored.manifest.averageBytes,
       isRead: () => this.peer.isDone,
@@ -187,6 +190,11 @@ export class Session implements SessionState {
   /** Chunks have come that the disk has not written or synced yet. */
   get isWaitingForDisk(): boolean {
     return this.io.unwrittenBytes > 0 || (!this.isFinished && (this.#isFinishing || this.lanes.content.slowCall !== undefined))
+  }
+
+  /** Whether the content is read for a delivery's receivers, and no reader on this node waits for its next bytes. */
+  get isReadForPeers(): boolean {
+    return this.#isDelivered && !this.arrivals.hasReaders
   }
 
   /** Bytes of chunks that came from other nodes. */
