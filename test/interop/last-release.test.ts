@@ -1,6 +1,7 @@
 /** Real agents of the last release in a secured cluster with agents of this version, as during an upgrade. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
@@ -65,6 +66,27 @@ test(
     }
   },
 )
+
+test('agents of 0.6.0 relay a content with strides, and their trees carry one too', { skip }, async (t) => {
+  const cluster = await Cluster.open(t)
+  const secured = new SecuredCluster(cluster)
+  const start = async (name: string, join: Agent[] = []): Promise<Agent> => {
+    const main = name.startsWith('old') ? programOf(VERSION_0_6) : undefined
+    return cluster.start(name, { main, join, flags: ['--no-multicast'], dataDirectory: await secured.directory(name, 'seed') })
+  }
+  const first = await start('today1')
+  const agents = [first, ...(await Promise.all(['old1', 'today2', 'old2', 'today3'].map((name) => start(name, [first]))))]
+  await cluster.joined(...agents)
+  for (const sender of agents.slice(0, 2)) {
+    const bytes = randomBytes(40_000_000)
+    const receivers = agents.filter((agent) => agent !== sender)
+    const to = receivers.map(({ name }) => `name=${name}`).join()
+    const { code, stdout, stderr } = await sender.cli('send', await cluster.file(`from-${sender.name}`, bytes), '--to', to, ...PATIENT)
+    assert.equal(code, 0, stdout + stderr)
+    for (const agent of receivers) assert.ok(readFileSync(agent.received(`from-${sender.name}`)).equals(bytes), agent.name)
+  }
+  for (const agent of agents) assert.deepEqual(agent.logged('was dropped'), [])
+})
 
 test('a secured cluster of 0.6.0 upgrades a machine at a time, and its limited member stays limited', { skip }, async (t) => {
   const cluster = await Cluster.open(t)

@@ -100,8 +100,8 @@ export class Announcements {
 
   /** Sends the batch to all neighbours. The first batches come quickly, because a small content is over before one normal interval. */
   tellEveryone(now: number): void {
-    const { timers, limits, pace, isQuiet, strideRuns } = this.#state
-    const youngMs = isQuiet ? Infinity : Math.max(strideRuns * limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
+    const { timers, limits, pace, isQuiet } = this.#state
+    const youngMs = isQuiet ? Infinity : Math.max(limits.fastHaveIntervalMs, (now - this.#startedAt) / 4)
     const times = Math.max(pace.slowness, this.#state.heldFrom === 0 ? HELD_TIMES : isQuiet ? QUIET_TIMES : 1)
     timers.set('have', now + Math.min(limits.haveIntervalMs * times, MAX_ANNOUNCE_PAUSE_MS, youngMs))
     if (this.#log.length === 0) return

@@ -242,10 +242,11 @@ export class SwarmPeer {
   }
 
   handleTimeout(now: number): void {
+    const lateMs = Math.max(0, now - this.nextDeadline())
     if (this.options.isOrigin) {
-      this.#timerLagMs += (Math.max(0, now - this.nextDeadline()) - this.#timerLagMs) / 8
+      this.#timerLagMs += (lateMs - this.#timerLagMs) / 8
       this.#frames.waited(this.#timerLagMs, now)
-    }
+    } else this.#quiet.waited(lateMs, now)
     for (;;) {
       const name = this.#state.timers.takeDue(now)
       switch (name) {

@@ -128,7 +128,7 @@ export class TreePlan {
     const parents = node.parents.map((parent) => (parent === undefined ? -1 : index(parent.id)))
     const member = this.#members.get(node.id)!
     // The first peers had few others to choose from, and later ones do not dial them while those are quiet.
-    if (strideRuns > 1 && member.extra.size < this.#limits.extraNeighbours) this.#giveNeighbours(member)
+    if (strideRuns > 1 && node.haveBytes > 0 && member.extra.size < this.#limits.extraNeighbours) this.#giveNeighbours(member)
     for (const id of member.extra) index(id)
     if (node.parents.includes(this.forest.origin)) {
       // The origin withholds the chunks that it gave to earlier children, so the plan names those children. They may be in another zone,

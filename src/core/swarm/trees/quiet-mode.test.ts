@@ -16,7 +16,12 @@ const modeAt = (quiet: QuietMode, now: number): string => (quiet.isOn(now) ? 'qu
 test('a new peer announces as usual, and dials further neighbours if no long frames come', () => {
   const quiet = new QuietMode({ stripes: 2, strideRuns: 4, isDone: false, heldFrom: Infinity } as PeerState)
   quiet.planned(0)
-  assert.deepEqual([modeAt(quiet, 1000), modeAt(quiet, 1600)], ['announces', 'dials'])
+  assert.deepEqual([modeAt(quiet, 200), modeAt(quiet, 300)], ['announces', 'dials'])
+  const modes = [1000, 3000].map((now) => {
+    quiet.waited(20, now)
+    return modeAt(quiet, now)
+  })
+  assert.deepEqual(modes, ['announces', 'dials'], 'busy cores give the frames more time')
   assert.equal(modeAt(flowing(1), 5000), 'dials')
 })
 

@@ -5,15 +5,20 @@
  * A peer is quiet while each stripe brings long frames without a pause. Slow links and slow relays shorten or delay the frames, so the
  * peers below them leave the mode without being told.
  */
+import { SHORT_WAIT_MS } from '../judging/measures.ts'
 import type { PeerState } from '../peer-state.ts'
 
 /** The longest pause between two long frames of a stripe, ms. */
 const MAX_PAUSE_MS = 1000
 /** This many short frames in a row end the mode. A few come by chance, such as the rest of a stride. */
 const SHORT_FRAMES = 8
-/** The first run has this long to come, ms. The frames then have as long to grow, or until this many have come. */
-const START_MS = 1500
-const START_FRAMES = 48
+/**
+ * The frames have this long to grow after the first plan, ms. Slow and uneven links need their further neighbours early. Busy cores delay
+ * the start and pay most for a dial, so there the time counts from the last late timer, up to a limit.
+ */
+const START_MS = 250
+const BUSY_START_MS = 600
+const MAX_START_MS = 3000
 /** After a trouble the peer stays out of the mode for this long, ms. */
 const TROUBLE_MS = 1000
 /** After another peer has dialled this one or made a request, this one announces as usual for so long, ms. */
@@ -23,8 +28,8 @@ export class QuietMode {
   readonly #state: PeerState
   /** For each stripe, when its parent last sent a long frame, ms. */
   #longAt: number[] = []
-  #startsUntil: number | undefined
-  #frames = 0
+  #plannedAt: number | undefined
+  #busyAt = -Infinity
   #shortFrames = 0
   #troubledUntil = -Infinity
   #neededUntil = -Infinity
@@ -36,15 +41,18 @@ export class QuietMode {
   planned(now: number): void {
     const { stripes, strideRuns } = this.#state
     if (this.#longAt.length !== stripes || strideRuns === 1) this.#longAt = new Array<number>(stripes).fill(-Infinity)
-    this.#startsUntil ??= now + START_MS
+    this.#plannedAt ??= now
   }
 
   /** A stripe's parent has sent a frame of this many runs. */
   arrived(stripe: number, runs: number, now: number): void {
-    if (++this.#frames === 1) this.#startsUntil = now + START_MS
-    else if (this.#frames === START_FRAMES) this.#startsUntil = now
     this.#shortFrames = runs > 1 ? 0 : this.#shortFrames + 1
     if (runs > 1) this.#longAt[stripe] = now
+  }
+
+  /** A timer of this node has run so late. */
+  waited(lateMs: number, now: number): void {
+    if (lateMs > SHORT_WAIT_MS) this.#busyAt = now
   }
 
   /** Some run will not come from a parent, or no tracker could name another parent. */
@@ -63,7 +71,12 @@ export class QuietMode {
 
   /** Whether the peer dials only its parents. It does so at the start too, until it is known whether the frames become long. */
   defersDials(now: number): boolean {
-    return this.#isPossible(now) && (this.#isFlowing(now) || now < (this.#startsUntil ?? 0))
+    return this.#isPossible(now) && (this.#isFlowing(now) || this.#isStarting(now))
+  }
+
+  #isStarting(now: number): boolean {
+    const ageMs = now - (this.#plannedAt ?? -Infinity)
+    return ageMs < START_MS || (ageMs < MAX_START_MS && now - this.#busyAt < BUSY_START_MS)
   }
 
   #isFlowing(now: number): boolean {
