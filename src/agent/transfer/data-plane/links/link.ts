@@ -50,7 +50,7 @@ export type { Hello }
 const MAX_UNREAD_BYTES = 8 * 1024 * 1024
 const MAX_UNREAD_PONG_BYTES = 256 * 1024
 /** A link takes no further frame while this many bytes of chunks wait for the kernel, on each connection and on all of them. */
-const HELD_BYTES_PER_CONNECTION = 1024 * 1024
+export const HELD_BYTES_PER_CONNECTION: number = 1024 * 1024
 const MAX_HELD_BYTES = affordable(MAX_QUEUED_BYTES)
 /** The length of the longest TLS record. */
 const SEALED_RECORD_BYTES = 16 * 1024 + 22

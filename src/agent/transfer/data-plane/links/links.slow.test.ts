@@ -5,12 +5,12 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import test from 'node:test'
 import { encodeFrame, FRAME_TYPES } from '../../../../core/swarm/frames.ts'
 import { LinkMachine } from '../../../../core/swarm/links/link-machine.ts'
-import { LinkWindow, MAX_QUEUED_BYTES } from '../../../../core/swarm/links/link-window.ts'
+import { LinkWindow } from '../../../../core/swarm/links/link-window.ts'
 import { isPolycastError, type PolycastError } from '../../../../system/errors.ts'
 import { Payload, Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { frame, hello, LinksNode, speakTo, until, WINDOW_BYTES } from '../testing/links-node.ts'
-import type { Link } from './link.ts'
+import { HELD_BYTES_PER_CONNECTION, type Link } from './link.ts'
 
 const SWARM = 'ab'.repeat(32)
 
@@ -221,7 +221,7 @@ test('even with a huge window, a socket queues limited data, and has room again 
   t.mock.method(LinkWindow.prototype, 'hasRoom', () => true)
   const [a, b] = [await LinksNode.open(t, 'a'), await LinksNode.open(t, 'b')]
   const link = await a.links.dial(b.address)
-  const run = Buffer.alloc(MAX_QUEUED_BYTES / 16)
+  const run = Buffer.alloc(HELD_BYTES_PER_CONNECTION / 16)
   let runs = 0
   for (; runs < 64 && link.hasRoom(); runs++) link.sendData(SWARM, runs, 1, new Payload(run))
   assert.equal(runs, 16)
