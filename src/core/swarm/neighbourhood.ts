@@ -139,9 +139,9 @@ export class Neighbourhood {
       if (neighbour === undefined) {
         // A thousand peers would mean a thousand connections at the origin. Only its children connect now, and the machines of a site's
         // mesh, which has none. Others do when they must.
-        const isParent =
+        const isNeeded =
           state.parents.includes(peer.id) || (peer.isOrigin && state.isOutbound && mesh !== undefined && peer === plan.peers[0])
-        if (isParent || (!peer.isOrigin && !defersDials)) state.emit({ type: 'connect', id: peer.id, address: peer.address })
+        if (isNeeded || (!peer.isOrigin && !defersDials)) state.emit({ type: 'connect', id: peer.id, address: peer.address })
         else if (!peer.isOrigin) this.#further.push(peer)
       } else if (peer.isOrigin && !neighbour.isOrigin) {
         state.availability.remove(neighbour.announced, state.contentEnd())

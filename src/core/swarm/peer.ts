@@ -3,9 +3,9 @@
  *
  * A content travels in runs of consecutive chunks. Chunks reach a peer in two ways.
  *
- * Push, by plan. The runs are dealt round-robin into a few stripes. The tracker names a parent for each stripe, and the peer subscribes to
- * it. The parent then sends each run of the stripe as soon as it has it, but only as far as the peer has cleared. A peer clears a chunk
- * once it knows the manifest entry and has searched its own disk for it.
+ * Push, by plan. Strides of runs are dealt round-robin into a few stripes. The tracker names a parent for each stripe, and the peer
+ * subscribes to it. The parent then sends each run of the stripe as soon as it has it, but only as far as the peer has cleared. A peer
+ * clears a chunk once it knows the manifest entry and has searched its own disk for it.
  *
  * Pull, by request. Peers announce their chunks to their neighbours, and request those that the plan does not bring. In trees this repairs
  * gaps. In a mesh only the origin pushes, each run to one peer, and requests carry all the rest. They also do so without a tracker.
@@ -792,8 +792,8 @@ export class SwarmPeer {
     // While another route brings all chunks of a known manifest, no request is open.
     const isHeld = this.#state.heldFrom === 0 && this.#state.content.isComplete
     this.#checkQuiet(now)
-    this.#state.tickMs =
-      this.limits.tickMs * Math.max(times, isHeld ? HELD_TIMES : this.#state.isQuiet && !this.options.isOrigin ? QUIET_TICK_TIMES : 1)
+    const quietTimes = this.isQuiet && !this.options.isOrigin ? QUIET_TICK_TIMES : 1
+    this.#state.tickMs = this.limits.tickMs * Math.max(times, isHeld ? HELD_TIMES : quietTimes)
     this.#state.timers.set('tick', now + this.#state.tickMs)
     this.#neighbourhood.dismissIdle(now)
     this.#seeding?.tick(now)

@@ -161,6 +161,7 @@ function takeFresh(neighbour: Neighbour, have: Bitfield, runChunks: number, endO
     const first = neighbour.fresh[neighbour.freshHead]!
     const end = first + neighbour.fresh[neighbour.freshHead + 1]!
     if (end > limit || (to > from && (first !== to || to >= most || to % runChunks !== 0))) break
+    // No chunk is taken yet, so the frame begins with the first one of this range that the neighbour lacks.
     if (to === from) {
       for (from = first; from < end && (served.has(from) || !have.has(from));) from++
       to = from

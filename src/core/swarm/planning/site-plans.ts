@@ -36,6 +36,7 @@ export class SitePlans {
 
   constructor(host: GroupHost) {
     // The root has no address and no zone here, so it is at another site than the machines. Its distance says nothing about theirs.
+    // A site's line is mostly too thin for long frames, so its trees have no strides.
     this.#host = {
       ...host,
       options: { ...host.options, originAddress: '', originZone: '', pathMs: () => 0, strideRuns: undefined },
