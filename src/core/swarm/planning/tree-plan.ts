@@ -137,7 +137,7 @@ export class TreePlan {
       for (const id of earlier) index(id)
       this.#roots = [...earlier, node.id]
     }
-    return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers, ...(strideRuns > 1 && { strideRuns }) }
+    return { type: 'plan', runChunks, stripes: this.#limits.stripes, parents, peers, strideRuns: strideRuns > 1 ? strideRuns : undefined }
   }
 
   /**
