@@ -170,3 +170,17 @@ test('after a pause, a full window still grows', () => {
   window.acknowledged(128 * KIB, 9100, 9050)
   assert.equal(window.sizeBytes, 192 * KIB)
 })
+
+test('after a slow start, a window that runs empty after each long frame still grows', () => {
+  const window = new LinkWindow({ minWindowBytes: 256 * KIB, maxWindowBytes: 8 * MIB }, new Uplink(() => undefined), () => undefined)
+  let total = 0
+  for (let part = 0; part < 8; part++) window.sent(16 * KIB, 1000)
+  for (let now = 1100; now <= 1800; now += 100) window.acknowledged((total += 16 * KIB), now, now)
+  for (let now = 2000; now < 3000; now += 100) {
+    const bytes = Math.max(window.sizeBytes, 256 * KIB)
+    window.sent(bytes, now)
+    window.hasRoom(now)
+    window.acknowledged((total += bytes), now + 50, now + 25)
+  }
+  assert.equal(window.sizeBytes, 8 * MIB)
+})

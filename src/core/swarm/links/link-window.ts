@@ -288,6 +288,9 @@ export class LinkWindow implements UplinkUser {
   /** Measures only while data is under way. An idle link would look slow. */
   #measureRate(now: number): void {
     if (this.#ratedAt === 0 || this.isEmpty) {
+      // A window of one long frame runs empty after each. Without this lower bound, a slow start would keep it that small for good.
+      const bytes = this.#ackedBytes - this.#ratedBytes
+      if (bytes >= LONG_FRAME_BYTES) this.#ackRate = Math.max(this.#ackRate, bytes / Math.max(1, now - this.#ratedAt))
       this.#ratedAt = now
       this.#ratedBytes = this.#ackedBytes
     } else if (now - this.#ratedAt >= RATE_PERIOD_MS) {
