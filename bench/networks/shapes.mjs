@@ -13,6 +13,7 @@ const OLD = [1, 3, 5, 7]
  * - `megabytes`: the file's size.
  * - `receiverCount`: the number of receivers. If a run has more, the pattern repeats.
  * - `rate`: every link in both directions, unless another field changes it.
+ * - `shares`: the receivers have these shares of `rate`, in turn. Those with a share below 1 are not `usual`.
  * - `up`: the uplink of every receiver.
  * - `originPerReceiver`: the origin's link, for each receiver.
  * - `bufferMs`: the buffer of each port of the switch, and of each site's link.
@@ -42,6 +43,15 @@ export const SHAPES = {
     rate: 40,
     except: { places: OLD, down: 10, up: 10 },
     counted: { quick: 'usual', slow: 'except' },
+  },
+  'three-speeds': {
+    title: 'machines of three speeds',
+    megabytes: 48,
+    receiverCount: 12,
+    rate: 50,
+    shares: [1, 0.5, 0.2],
+    counted: { quick: 'usual' },
+    awaited: 'usual',
   },
   'sites-without-tags': { title: 'two sites behind slow links', megabytes: 16, rate: 40, sites: { count: 2, rate: 10 } },
   'busy-uplinks': { title: 'uplinks that become busy', megabytes: 32, rate: 20, except: { places: THIN, up: 2, afterSec: 4 } },
@@ -94,14 +104,18 @@ export const SHAPES = {
  * a `tripMs` and their `hosts`; `groups` have a `name` and their `hosts`.
  */
 export function networkOf(shape, n) {
-  const { rate, up = rate, originPerReceiver, except, sites } = shape
+  const { rate, up = rate, shares = [1], originPerReceiver, except, sites } = shape
   const { receiverCount = 8, bufferMs = 20, lossPercent = 0, counted = { all: 'all' }, awaited = 'all' } = shape
   const { places = [], afterSec, freezeAfterSec, ...exceptRates } = except ?? {}
   const receivers = Array.from({ length: n ?? receiverCount }, (_, i) => `h${i + 1}`)
   const excepted = receivers.filter((_, i) => places.includes((i % receiverCount) + 1))
-  const kinds = { all: receivers, except: excepted, usual: receivers.filter((host) => !excepted.includes(host)) }
+  const shareOf = (i) => shares[i % shares.length]
+  const kinds = { all: receivers, except: excepted, usual: receivers.filter((host, i) => !excepted.includes(host) && shareOf(i) === 1) }
   const originRate = originPerReceiver === undefined ? rate : originPerReceiver * receivers.length
-  const usual = [{ host: 'h0', down: originRate, up: originRate }, ...receivers.map((host) => ({ host, down: rate, up }))]
+  const usual = [
+    { host: 'h0', down: originRate, up: originRate },
+    ...receivers.map((host, i) => ({ host, down: rate * shareOf(i), up: up * shareOf(i) })),
+  ]
   const uneven = usual.map((link) => (excepted.includes(link.host) ? { ...link, ...exceptRates } : link))
   return {
     receivers,

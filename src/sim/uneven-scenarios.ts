@@ -119,6 +119,10 @@ export const UNEVEN_SCENARIOS: readonly Scenario[] = [
     ...{ ...twoGenerations, receivers: 24, bound: 40, within: 1.35 },
     counted: (peer) => !isOdd(peer),
   }),
+  uneven('three-speeds-12', 'twelve peers have the full rate, a half and a fifth in turn; the quickest count', {
+    ...{ megabytes: 64, receivers: 12, bound: 50, origin: link(50), peer: (peer) => link([50, 25, 10][peer % 3]!), within: 1.7 },
+    counted: (peer) => peer % 3 === 0,
+  }),
   uneven('hubs-16', 'two of 16 peers have nine tenths of all uplinks', {
     ...{ megabytes: 32, receivers: 16, bound: 20, origin: link(40), peer: (peer) => (peer % 8 === 0 ? link(160) : link(20, 2)) },
     within: 1.35,

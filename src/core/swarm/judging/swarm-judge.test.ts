@@ -381,3 +381,16 @@ test('the trees end when a peer stays far behind one that is complete, or has fo
   assert.ok(!isMeshWith({}, 8 * STEP_BYTES, 4), 'both have found most of it')
   assert.ok(!isMeshWith({}, 0, 4, 10 * STEP_BYTES), 'it has joined late')
 })
+
+test('after a start on overloaded cores, slow peers are judged soon if the origin is still sending', () => {
+  const stepsUntilMesh = (sentBytes: number): number => {
+    const tracker = trackerWith()
+    const ids = join(tracker, 12)
+    announce(tracker, ids[0]!, 0, {}, { cpuWaitMs: 60, haveBytes: 2e12, sentBytes })
+    let steps = 0
+    for (let now = 0; !tracker.isMesh; steps++) now = progress(tracker, ids, now, 1, (id) => [1, 0.5, 0.2][ids.indexOf(id) % 3]!)
+    return steps
+  }
+  assert.ok(stepsUntilMesh(1e12) * STEP_MS <= 3000)
+  assert.ok(stepsUntilMesh(2e12) * STEP_MS >= 5000)
+})

@@ -199,18 +199,26 @@ export class TreeLag {
     const isFast = this.#leaderBytes > FAST_RATE * (now - this.#firstAt)
     // A thin line or a busy start also delays the first run, so the period alone does not show a long path.
     const isGrowing = this.#periodMs > SETTLING_MS && now - this.#firstAt < GROWTH_TRIPS * this.longestPathMs
-    return isGrowing || (isFast && now - this.#shortAt < SHORTAGE_MS)
+    return isGrowing || (isFast && this.#stillCounts(this.#shortAt, now))
   }
 
   /** Whether these peers are so little behind the leader that busy cores explain it. */
   lagByChance(peers: readonly ForestNode[], now: number): boolean {
     const isQuick = this.#leaderBytes > QUICK_RATE * (now - this.#firstAt)
-    return isQuick && now - this.#shortAt < SHORTAGE_MS && peers.every(({ haveBytes }) => this.#leaderBytes - haveBytes < CHANCE_BYTES)
+    return isQuick && this.#stillCounts(this.#shortAt, now) && peers.every(({ haveBytes }) => this.#leaderBytes - haveBytes < CHANCE_BYTES)
   }
 
   /** Whether the origin's machine is so overloaded that no measurement says anything about the links. */
   isStarved(now: number): boolean {
-    return now - this.#starvedAt < SHORTAGE_MS
+    return this.#stillCounts(this.#starvedAt, now)
+  }
+
+  /**
+   * Whether a shortage of CPU that was seen at this time still counts. An origin that is sending would see it again, so there it lapses
+   * soon. Otherwise the busy start of a delivery would keep slow relays in the trees for many seconds.
+   */
+  #stillCounts(seenAt: number, now: number): boolean {
+    return now - seenAt < (this.sentBytes < this.#originBytes ? SETTLING_MS : SHORTAGE_MS)
   }
 
   note({ cpuWaitMs, haveBytes, sentBytes, frameRuns = 1 }: OriginLoad, now: number): void {
