@@ -10,6 +10,13 @@ const KIB = 1024
 const FAULT_MS = 1200
 /** Two relays near the top of the trees. */
 const RELAYS = [2, 3]
+/** Timers that run this late make the peers crowded. */
+const BUSY_MS = 15
+
+type Fault = (world: SwarmWorld, host: number) => void
+const freeze: Fault = (world, host) => world.crash(host, true)
+const die: Fault = (world, host) => world.crash(host)
+const slowDown: Fault = (world, host) => world.setUplink(host, link(MBITS / 10).upBytesPerSec)
 
 function quiet(name: string, what: string, variation: Variation, megabytes: number = 500): Scenario {
   return uneven(`quiet-${name}`, `24 peers at 1 Gbit/s get ${megabytes} MB; ${what}`, {
@@ -20,9 +27,10 @@ function quiet(name: string, what: string, variation: Variation, megabytes: numb
 }
 
 /** A scenario in which something befalls the `RELAYS`. Only the other peers count. */
-function failing(name: string, what: string, within: number, befall: (world: SwarmWorld, host: number) => void): Scenario {
+function failing(name: string, what: string, within: number, befall: Fault, timerLateMs?: number): Scenario {
   return quiet(name, what, {
     within,
+    options: { timerLateMs },
     counted: (peer) => !RELAYS.includes(peer),
     befall: (world) => RELAYS.forEach((peer, turn) => world.network.at(FAULT_MS * (turn + 1), () => befall(world, peer + 1))),
   })
@@ -30,11 +38,12 @@ function failing(name: string, what: string, within: number, befall: (world: Swa
 
 export const QUIET_SCENARIOS: readonly Scenario[] = [
   quiet('even', 'nothing goes wrong, and all stay quiet', { within: 1.15, originAtMost: 1.02, isMesh: false, quietAt: 2 * FAULT_MS }),
-  failing('freeze', 'two relays freeze', 1.5, (world, host) => world.crash(host, true)),
-  failing('die', 'two relays die', 1.5, (world, host) => world.crash(host)),
-  failing('slow-down', 'the uplinks of two relays fall to a tenth', 1.6, (world, host) =>
-    world.setUplink(host, link(MBITS / 10).upBytesPerSec),
-  ),
+  failing('freeze', 'two relays freeze', 1.5, freeze),
+  failing('die', 'two relays die', 1.5, die),
+  failing('slow-down', 'the uplinks of two relays fall to a tenth', 1.6, slowDown),
+  failing('busy-freeze', 'two relays freeze while all cores are busy', 2, freeze, BUSY_MS),
+  failing('busy-die', 'two relays die while all cores are busy', 2, die, BUSY_MS),
+  failing('busy-slow-down', 'the uplinks of two relays fall to a tenth while all cores are busy', 2, slowDown, BUSY_MS),
   quiet('lie', 'two relays announce everything and send nothing', {
     within: 1.6,
     counted: (peer) => !RELAYS.includes(peer),

@@ -51,6 +51,8 @@ export interface SwarmWorldOptions extends NetworkOptions, ContentOptions {
   readonly isLive?: boolean
   /** Chunks that a source brings at a time, as one segment of the manifest; 8 unless given. */
   readonly segmentChunks?: number
+  /** How late the timers of all peer machines run, as on busy cores, ms; 0 unless given. */
+  readonly timerLateMs?: number
   /** How each peer behaves; all honest unless given. */
   readonly behaviour?: (peer: number) => Behaviour
   /** Which peers get plans without parents, so that they request everything; none unless given. */
@@ -272,8 +274,12 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     this.peer.handle({ type: 'message', from: idOf(from), message }, now)
   }
 
+  get #peerDueAt(): number {
+    return this.peer.nextDeadline() + (this.world.options.timerLateMs ?? 0)
+  }
+
   timeout(now: number): void {
-    if (now >= this.peer.nextDeadline()) this.peer.handleTimeout(now)
+    if (now >= this.#peerDueAt) this.peer.handleTimeout(now)
     this.links.handleTimeout(now)
     this.flush(now)
   }
@@ -313,7 +319,7 @@ export class SwarmHost implements HostHandler, SwarmLinksOwner {
     if (now >= this.#trackers.nextDeadline()) this.#reachTracker(now)
     this.#carryOutAll(now)
     this.links.fillAll()
-    this.world.network.setTimer(this.index, Math.min(this.peer.nextDeadline(), this.links.nextDeadline(), this.#trackers.nextDeadline()))
+    this.world.network.setTimer(this.index, Math.min(this.#peerDueAt, this.links.nextDeadline(), this.#trackers.nextDeadline()))
   }
 
   #carryOutAll(now: number): void {

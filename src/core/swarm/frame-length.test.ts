@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BusyCores } from './busy-cores.ts'
 import { FrameLength } from './frame-length.ts'
 
 const RUN_CHUNKS = 4
@@ -7,9 +8,10 @@ const RUN_BYTES = 64_000
 
 /** A node that has sent at so many bytes per ms for `ms`, with timers that ran `cpuWaitMs` late. */
 function after(ms: number, rate: number, cpuWaitMs = 1): FrameLength {
-  const frames = new FrameLength()
+  const cores = new BusyCores()
+  const frames = new FrameLength(cores)
   for (let now = 0; now < ms; now += RUN_BYTES / rate) {
-    frames.waited(cpuWaitMs, now)
+    cores.waited(cpuWaitMs, now)
     frames.sent(RUN_CHUNKS, RUN_BYTES, now)
   }
   return frames
@@ -25,6 +27,10 @@ test('frames are short at the start, after a pause, and where many children shar
   assert.equal(after(100, 6000, 20).runs(RUN_CHUNKS, 2, 100), 1)
   assert.equal(after(3000, 60_000).runs(RUN_CHUNKS, 2, 4500), 1)
   assert.equal(after(3000, 60_000).runs(RUN_CHUNKS, 20, 3000), 1)
+})
+
+test('on busy cores the frames stay long after a pause, because the node sends in bursts', () => {
+  assert.equal(after(3000, 6000, 20).runs(RUN_CHUNKS, 2, 4000), 8)
 })
 
 test('a change of the trees shortens the frames, unless the cores are busy', () => {

@@ -6,12 +6,13 @@
  * stride on quick ones. That time is longer while the origin's cores are busy, since they are then the limit instead of the links.
  * A relay's frames are at least as long as those that it gets, so it passes them on as they came.
  */
+import type { BusyCores } from './busy-cores.ts'
 import { powerOfTwoBelow } from './geometry.ts'
-import { SHORT_WAIT_MS, SHORTAGE_MS } from './judging/measures.ts'
+import { SHORTAGE_MS } from './judging/measures.ts'
 
 /** A frame holds at most the bytes that the node sends in this time, ms. */
 const FRAME_MS = 5
-const BUSY_FRAME_MS = 100
+const BUSY_FRAME_MS = 125
 /** Below this rate the frames are too few to be the reason for busy cores, bytes per ms. */
 const MIN_BUSY_RATE = 3000
 /** The rate is measured over this time, ms. */
@@ -24,28 +25,30 @@ const ARRIVED_MS = 1000
 const REPLANNED_MS = 2000
 
 export class FrameLength {
+  readonly #cores: BusyCores | undefined
   /** The bytes and chunks sent in all, and the bytes of the last period and of the present one. */
   #sentBytes = 0
   #sentChunks = 0
   #lastBytes = 0
   #bytes = 0
-  #busyAt = -Infinity
+  #begunAt = 0
   #shortUntil = -Infinity
   #periodEndsAt = -Infinity
   #arrivedRuns = 1
   #arrivedAt = -Infinity
 
+  /** Only the origin gives its `cores`. */
+  constructor(cores?: BusyCores) {
+    this.#cores = cores
+  }
+
   /** Chunks were pushed or requested, on any link. */
   sent(count: number, bytes: number, now: number): void {
     this.#turnPeriod(now)
+    if (this.#sentChunks === 0) this.#begunAt = now
     this.#sentChunks += count
     this.#sentBytes += bytes
     this.#bytes += bytes
-  }
-
-  /** The node's timers run this late, on average. */
-  waited(cpuWaitMs: number, now: number): void {
-    if (cpuWaitMs > SHORT_WAIT_MS) this.#busyAt = now
   }
 
   /**
@@ -53,7 +56,7 @@ export class FrameLength {
    * other's gaps. Busy cores cause most moves themselves, and would only get busier.
    */
   replanned(now: number): void {
-    if (now - this.#busyAt >= SHORTAGE_MS) this.#shortUntil = now + REPLANNED_MS
+    if (!this.#isBusy(now)) this.#shortUntil = now + REPLANNED_MS
   }
 
   /** A parent has sent a frame of this many runs. */
@@ -67,11 +70,18 @@ export class FrameLength {
   runs(runChunks: number, children: number, now: number): number {
     this.#turnPeriod(now)
     if (now < this.#shortUntil) return 1
-    const rate = Math.max(this.#lastBytes, this.#bytes) / PERIOD_MS / Math.max(1, children / 2)
-    const isBusy = rate >= MIN_BUSY_RATE && now - this.#busyAt < SHORTAGE_MS
-    const share = Math.min(SENT_SHARE, (rate * (isBusy ? BUSY_FRAME_MS : FRAME_MS)) / Math.max(1, this.#sentBytes))
+    const links = Math.max(1, children / 2)
+    const rate = Math.max(this.#lastBytes, this.#bytes) / PERIOD_MS / links
+    // Busy cores make the node send in bursts, with pauses of several periods.
+    const busyRate = this.#isBusy(now) ? Math.max(rate, this.#sentBytes / Math.max(PERIOD_MS, now - this.#begunAt) / links) : 0
+    const bytes = busyRate >= MIN_BUSY_RATE ? busyRate * BUSY_FRAME_MS : rate * FRAME_MS
+    const share = Math.min(SENT_SHARE, bytes / Math.max(1, this.#sentBytes))
     const chunks = share * this.#sentChunks
     return powerOfTwoBelow(Math.max(chunks / runChunks, now - this.#arrivedAt < ARRIVED_MS ? this.#arrivedRuns : 1))
+  }
+
+  #isBusy(now: number): boolean {
+    return this.#cores?.wereBusy(SHORTAGE_MS, now) === true
   }
 
   #turnPeriod(now: number): void {

@@ -13,6 +13,7 @@ import type { SwarmMessage } from './frames.ts'
 import type { Ranges } from './ranges.ts'
 import type { Neighbour } from './neighbour.ts'
 import { isOutboundAddress } from '../lib/outbound-address.ts'
+import { BusyCores } from './busy-cores.ts'
 import { Pace } from './pace.ts'
 import { DEFAULT_PEER_LIMITS, LIVE_PEER_LIMITS, type PeerLimits, type PeerOptions, type PeerOutput } from './peer-types.ts'
 import type { Strategy } from './strategy.ts'
@@ -32,8 +33,11 @@ export class PeerState {
   readonly neighbours: Map<string, Neighbour> = new Map()
   readonly timers: Timers<TimerName> = new Timers()
   readonly pace: Pace = new Pace()
+  readonly cores: BusyCores = new BusyCores()
   /** Whether the peer is in quiet mode, as of the last tick (`trees/quiet-mode.ts`). */
   isQuiet = false
+  /** Whether it is quiet on busy cores, where pauses are long and say little about a parent. */
+  isCrowded = false
   /** Chunks of one relay unit. */
   runChunks: number
   /** Consecutive runs that travel in the same stripe. */

@@ -40,7 +40,7 @@ import { MeshReporting } from './mesh/mesh-reporting.ts'
 import { SuperSeeding } from './mesh/super-seeding.ts'
 import type { OriginLoad } from './planning/tracker-types.ts'
 import type { UplinkLoad } from './uplink.ts'
-import { noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
+import { covers, noteAsked, noteServed, pushFresh, takeNext, type ChunkRange } from './upload.ts'
 
 /** On slow links the tick interval grows by at most this factor. */
 const MAX_TICK_TIMES = 10
@@ -65,7 +65,7 @@ export class SwarmPeer {
   readonly #silence: SilentNeighbours
   readonly #manifest: ManifestExchange
   readonly #quiet: QuietMode
-  readonly #frames: FrameLength = new FrameLength()
+  readonly #frames: FrameLength
   /** The origin hands out its chunks with `#handOut` while there are trees, and with `#seeding` in a mesh. */
   #handOut: HandOut | undefined
   #seeding: SuperSeeding | undefined
@@ -84,8 +84,6 @@ export class SwarmPeer {
   #lastInputAt: number
   /** No timer runs before this. */
   #restsUntil = -Infinity
-  /** How late the timers run, smoothed, ms. */
-  #timerLagMs = 0
 
   constructor(options: PeerOptions, have: Bitfield, now: number) {
     this.options = options
@@ -95,6 +93,7 @@ export class SwarmPeer {
     this.#withheld = new WithheldRuns(state)
     this.#silence = new SilentNeighbours(state)
     this.#quiet = new QuietMode(state)
+    this.#frames = new FrameLength(options.isOrigin ? state.cores : undefined)
     this.#useTrees(now)
     this.#announcements = new Announcements(state, now)
     this.#neighbourhood = new Neighbourhood(state, this.#announcements, (neighbour, at) => this.#left(neighbour, at))
@@ -169,11 +168,18 @@ export class SwarmPeer {
   /** At the origin: its part of the `OriginLoad` that the driver gives the tracker. */
   get load(): Pick<OriginLoad, 'cpuWaitMs' | 'haveBytes' | 'isHeldUp' | 'frameRuns'> {
     const isHeldUp = !this.isMesh && this.unsentChunks > HELD_UP_RUNS * this.runChunks
-    return { cpuWaitMs: this.#timerLagMs, haveBytes: this.#haveBytes, isHeldUp, frameRuns: this.#state.frameRuns }
+    return { cpuWaitMs: this.#state.cores.waitMs, haveBytes: this.#haveBytes, isHeldUp, frameRuns: this.#state.frameRuns }
   }
 
   get isDone(): boolean {
     return this.#state.isDone
+  }
+
+  /** Whether a chunk is still to be pushed to some child. */
+  owes(chunk: number): boolean {
+    return this.#children.some(
+      ({ subscription, served }) => subscription !== undefined && covers(subscription, chunk) && !served.has(chunk),
+    )
   }
 
   status(): PeerStatus {
@@ -242,11 +248,7 @@ export class SwarmPeer {
   }
 
   handleTimeout(now: number): void {
-    const lateMs = Math.max(0, now - this.nextDeadline())
-    if (this.options.isOrigin) {
-      this.#timerLagMs += (lateMs - this.#timerLagMs) / 8
-      this.#frames.waited(this.#timerLagMs, now)
-    } else this.#quiet.waited(lateMs, now)
+    this.#state.cores.waited(Math.max(0, now - this.nextDeadline()), now)
     for (;;) {
       const name = this.#state.timers.takeDue(now)
       switch (name) {
@@ -813,6 +815,7 @@ export class SwarmPeer {
     if (!state.isTrackerUp || this.#withheld.size > 0 || hasLostParent) this.#quiet.troubled(now)
     const wasQuiet = state.isQuiet
     state.isQuiet = this.#handOut === undefined ? this.#quiet.isOn(now) : state.frameRuns > 1
+    state.isCrowded = state.isQuiet && this.#quiet.isCrowded(now)
     if (wasQuiet && !state.isQuiet) state.timers.setSooner('have', now)
     if (!state.isDone && !this.#quiet.defersDials(now)) this.#neighbourhood.dialFurther(now)
   }

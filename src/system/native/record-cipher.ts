@@ -60,11 +60,11 @@ export class RecordCipher {
     this.#require(this.#ssl.control(this.#context, GET_TAG, TAG_BYTES, record.subarray(plainBytes)))
   }
 
-  /** Decrypts the next record in place. Returns false if the record fails authentication, and its bytes must then not be used. */
-  open(record: Uint8Array): boolean {
+  /** Decrypts the next record into `plain`, or in place. Returns false if it fails authentication, and the bytes must then not be used. */
+  open(record: Uint8Array, plain: Uint8Array = record): boolean {
     const plainBytes = record.length - TAG_BYTES
-    assert(plainBytes >= 0, 'a record with its tag')
-    this.#transform(record.subarray(0, plainBytes), record)
+    assert(plainBytes >= 0 && plainBytes <= plain.length, 'a record with its tag, and room for it')
+    this.#transform(record.subarray(0, plainBytes), plain)
     this.#require(this.#ssl.control(this.#context, SET_TAG, TAG_BYTES, record.subarray(plainBytes)))
     return this.#ssl.final(this.#context, record, this.#length) === 1
   }

@@ -378,7 +378,7 @@ export class DataNode {
         onLane: (connection, token) => {
           if (!this.#paths.adopt(connection, token)) this.#lanes.adopt(connection, token)
         },
-        onMessage: (link, swarmId, message, slab) => sessions.message(link, swarmId, message, slab),
+        onMessage: (link, swarmId, message, slab, sealed) => sessions.message(link, swarmId, message, slab, sealed),
         onCall: (link, frameType, body) => calls.receive(link, frameType, body),
         onRoom: (link) => sessions.pump.fill(link),
         onClose: (link, reason) => {

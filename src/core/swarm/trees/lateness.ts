@@ -151,7 +151,8 @@ export class Lateness {
    * most a quarter of the time that the transfer has taken.
    */
   #lateMs(now: number): number {
-    const { content, have, limits, pace, runChunks } = this.#state
+    const { content, have, isCrowded, limits, pace, runChunks } = this.#state
+    if (isCrowded) return MAX_LATE_MS
     const lateMs = Math.min(MAX_LATE_MS * pace.slowness, Math.max(limits.minLateMs * pace.slowness, this.usualMs))
     if (!this.#isLeftBehind()) return lateMs
     const lacksMuch = content.knownChunks - have.count > PERIOD_RUNS * runChunks

@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BusyCores } from '../busy-cores.ts'
 import type { PeerState } from '../peer-state.ts'
 import { QuietMode } from './quiet-mode.ts'
 
+const stateOf = (strideRuns = 4): PeerState =>
+  ({ stripes: 2, strideRuns, isDone: false, heldFrom: Infinity, cores: new BusyCores() }) as PeerState
+
 /** A peer that has got long frames in both stripes until the time 5000. */
-function flowing(strideRuns = 4): QuietMode {
-  const quiet = new QuietMode({ stripes: 2, strideRuns, isDone: false, heldFrom: Infinity } as PeerState)
+function flowing(strideRuns = 4, state = stateOf(strideRuns)): QuietMode {
+  const quiet = new QuietMode(state)
   quiet.planned(0)
   for (let now = 100; now <= 5000; now += 100) quiet.arrived((now / 100) % 2, strideRuns, now)
   return quiet
@@ -14,11 +18,12 @@ function flowing(strideRuns = 4): QuietMode {
 const modeAt = (quiet: QuietMode, now: number): string => (quiet.isOn(now) ? 'quiet' : quiet.defersDials(now) ? 'announces' : 'dials')
 
 test('a new peer announces as usual, and dials further neighbours if no long frames come', () => {
-  const quiet = new QuietMode({ stripes: 2, strideRuns: 4, isDone: false, heldFrom: Infinity } as PeerState)
+  const state = stateOf()
+  const quiet = new QuietMode(state)
   quiet.planned(0)
   assert.deepEqual([modeAt(quiet, 200), modeAt(quiet, 300)], ['announces', 'dials'])
   const modes = [1000, 3000].map((now) => {
-    quiet.waited(20, now)
+    state.cores.waited(40, now)
     return modeAt(quiet, now)
   })
   assert.deepEqual(modes, ['announces', 'dials'], 'busy cores give the frames more time')
@@ -42,4 +47,21 @@ test('a peer that another one needs announces as usual, but dials nobody', () =>
   const quiet = flowing()
   quiet.needed(5000)
   assert.equal(modeAt(quiet, 5000), 'announces')
+})
+
+test('on busy cores a peer stays quiet through short frames and a pause of seconds, and dials nobody when it has finished', () => {
+  const state = stateOf()
+  const quiet = flowing(4, state)
+  const busyModeAt = (now: number): string => {
+    state.cores.waited(40, now)
+    return modeAt(quiet, now)
+  }
+  quiet.needed(5000)
+  for (let frame = 0; frame < 8; frame++) quiet.arrived(0, 1, 5010)
+  assert.equal(busyModeAt(7000), 'quiet')
+  state.isDone = true
+  assert.equal(quiet.defersDials(7000), true)
+  state.isDone = false
+  quiet.arrived(0, 4, 8000)
+  assert.equal(busyModeAt(8100), 'dials', 'the other stripe has stopped')
 })

@@ -12,6 +12,7 @@ import type { PeerState } from '../peer-state.ts'
 const PAUSE_MS = 50
 /** In quiet mode the frames are longer, and so is the usual pause between them, ms. */
 const QUIET_PAUSE_MS = 400
+const CROWDED_PAUSE_MS = 800
 /** A pinged neighbour has four round trips to answer, and at least as long as TCP needs to repeat a lost packet, ms. */
 const MIN_ANSWER_MS = 300
 
@@ -39,6 +40,7 @@ export class SilentNeighbours {
     // Before the first run, nothing tells how slow the links are.
     if (state.options.canPing !== true || state.isDone || !state.pace.hasArrivals) return []
     const pauseMs = PAUSE_MS * state.pace.slowness
+    const quietMs = state.isCrowded ? CROWDED_PAUSE_MS : state.isQuiet ? QUIET_PAUSE_MS : 0
     const silent: Neighbour[] = []
     for (const neighbour of state.neighbours.values()) {
       if (!this.#isAwaited(neighbour)) continue
@@ -55,7 +57,7 @@ export class SilentNeighbours {
       }
       // While the source stalls, the pings become rarer.
       const stalledMs = now - Math.max(watch.since, neighbour.receivedAt)
-      if (Math.min(stalledMs, now - watch.heardAt) < Math.max(pauseMs, state.isQuiet ? QUIET_PAUSE_MS : 0, stalledMs / 4)) continue
+      if (Math.min(stalledMs, now - watch.heardAt) < Math.max(pauseMs, quietMs, stalledMs / 4)) continue
       watch.waitedMs = 0
       state.emit({ type: 'ping', to: neighbour.id })
     }

@@ -3,14 +3,22 @@
  *
  *     frame = u32 body length | encrypted (u8 type | u8 0 | u16 channel | body) | tag of 16 bytes
  *
- * The tag covers the length too, because AES-GCM authenticates the length of its input.
+ * The tag covers the length too, because AES-GCM authenticates the length of its input. A frame with a sealed run (`sealed-runs.ts`) has
+ * the top bit of its length set. Only its beginning is a record of the link, and its length counts both tags:
+ *
+ *     frame = u32 body length | encrypted (u8 type | u8 0 | u16 channel | preamble of data | key) | tag | the run's own record
  */
 import type { Socket } from 'node:net'
+import { DATA_PREAMBLE_BYTES, FRAME_HEADER_BYTES } from '../../../../core/swarm/frames.ts'
 import { Slab } from '../buffers/slabs.ts'
-import { RecordCipher, TAG_BYTES } from '../../../../system/native/record-cipher.ts'
+import { KEY_BYTES, RecordCipher, TAG_BYTES } from '../../../../system/native/record-cipher.ts'
+import { RECORD_AT } from './sealed-runs.ts'
 
 /** The first bytes of a frame, which stay readable. */
 const LENGTH_BYTES = 4
+/** The bit of a frame's first byte that marks a sealed run, and the bytes of that frame before the run's record. */
+export const SEALED_BIT = 0x80
+const FRONT_BYTES = FRAME_HEADER_BYTES + DATA_PREAMBLE_BYTES + RECORD_AT
 
 /** One end of a link. It must be freed. */
 export class FrameCipher {
@@ -51,9 +59,23 @@ export class FrameCipher {
     if (socket.writableLength === 0) release()
   }
 
-  /** Decrypts the next frame in place. `frame` ends with its tag. If this returns false, the bytes were changed and must not be used. */
+  /** Like `write`, for a sealed run. The length in `head` is that of the sealed form. */
+  writeSealed(socket: Socket, head: Uint8Array, sealed: Uint8Array, onWritten: () => void): void {
+    const front = this.#sealInto(Buffer.allocUnsafe(FRONT_BYTES), head, sealed.subarray(0, KEY_BYTES))
+    front[0]! |= SEALED_BIT
+    socket.cork()
+    socket.write(front)
+    socket.write(sealed.subarray(RECORD_AT), onWritten)
+    socket.uncork()
+  }
+
+  /**
+   * Decrypts the next frame in place, but not a sealed run in it. `frame` ends with its tag. If this returns false, the bytes were changed
+   * and must not be used.
+   */
   open(frame: Uint8Array): boolean {
-    return this.#receiver.open(frame.subarray(LENGTH_BYTES))
+    if (frame[0]! < SEALED_BIT) return this.#receiver.open(frame.subarray(LENGTH_BYTES))
+    return frame.length >= FRONT_BYTES && this.#receiver.open(frame.subarray(LENGTH_BYTES, FRONT_BYTES))
   }
 
   free(): void {

@@ -8,11 +8,11 @@
 import { FRAME_HEADER_BYTES, FRAME_TYPES, maxBodyBytes } from '../../../../core/swarm/frames.ts'
 import { wireError, type WireError } from '../../../../core/wire/wire-error.ts'
 import { TAG_BYTES } from '../../../../system/native/record-cipher.ts'
-import type { FrameCipher } from './frame-cipher.ts'
+import { SEALED_BIT, type FrameCipher } from './frame-cipher.ts'
 import { Slab, SLAB_BYTES } from '../buffers/slabs.ts'
 
-/** Takes a frame; `body` is valid during the call, or as long as the slab is retained. */
-export type FrameListener = (frameType: number, channel: number, body: Buffer, slab: Slab) => void
+/** Takes a frame; `body` is valid during the call, or as long as the slab is retained. With `isSealed` it ends with a sealed run. */
+export type FrameListener = (frameType: number, channel: number, body: Buffer, slab: Slab, isSealed: boolean) => void
 
 /** With less room than this in a slab, the next read goes to a new one. */
 const MIN_SPACE_BYTES = 16 * 1024
@@ -68,9 +68,10 @@ export class FrameReader {
     let needed = 0
     while (this.#end - this.#begin >= FRAME_HEADER_BYTES) {
       const { buffer } = this.#slab
-      const bodyBytes = buffer.readUInt32BE(this.#begin)
+      const isSealed = cipher !== undefined && buffer[this.#begin]! >= SEALED_BIT
+      const bodyBytes = buffer.readUInt32BE(this.#begin) - (isSealed ? SEALED_BIT * 2 ** 24 : 0)
       const body = this.#begin + FRAME_HEADER_BYTES
-      const end = body + bodyBytes + (cipher === undefined ? 0 : TAG_BYTES)
+      const end = body + bodyBytes + (cipher === undefined || isSealed ? 0 : TAG_BYTES)
       const isWhole = end <= this.#end
       if (isWhole && cipher?.open(buffer.subarray(this.#begin, end)) === false)
         return wireError('disconnect', 'a frame that fails authentication')
@@ -89,7 +90,7 @@ export class FrameReader {
       }
       const channel = buffer.readUInt16BE(this.#begin + 6)
       this.#begin = end
-      this.#listener(frameType, channel, buffer.subarray(body, body + bodyBytes), this.#slab)
+      this.#listener(frameType, channel, buffer.subarray(body, body + bodyBytes), this.#slab, isSealed)
       if (this.#isStopped) return undefined
     }
     this.#makeRoom(needed)

@@ -5,20 +5,14 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { fromHex } from '../../../../core/lib/bytes.ts'
-import {
-  DATA_PREAMBLE_BYTES,
-  dataFrameHead,
-  decodeBody,
-  encodeFrame,
-  FRAME_TYPES,
-  type SwarmMessage,
-} from '../../../../core/swarm/frames.ts'
+import { dataFrameHead, decodeBody, encodeFrame, FRAME_TYPES, type SwarmMessage } from '../../../../core/swarm/frames.ts'
 import { LinkChannels } from '../../../../core/swarm/links/link-channels.ts'
 import {
   decodeLinkBody,
   encodeLinkFrame,
   frameOf,
   isLinkFrame,
+  OLDEST_VERSION,
   type Hello,
   type LinkMessage,
 } from '../../../../core/swarm/links/link-frames.ts'
@@ -37,7 +31,8 @@ import type { FrameCipher } from './frame-cipher.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Peer } from './link-seal.ts'
 import type { LinkRates } from './link-rates.ts'
-import type { Payload, Slab } from '../buffers/slabs.ts'
+import { Payload, type Slab } from '../buffers/slabs.ts'
+import { openRun, SEALED_EXTRA_BYTES } from './sealed-runs.ts'
 import type { SwarmPasses } from './swarm-passes.ts'
 import { WakeThreshold } from './wake-threshold.ts'
 
@@ -84,8 +79,8 @@ export interface LinkOwner {
   onHello(link: Link): void
   /** Called when a member has opened a connection with a token. The owner detaches, joins or closes it, and gets no more calls about it. */
   onLane(connection: Link, token: string): void
-  /** Called for each message about a content, on a channel that `open` has named. */
-  onMessage(link: Link, swarmId: string, message: SwarmMessage, slab: Slab): void
+  /** Called for each message about a content, on a channel that `open` has named. `sealed` is the form in which chunks came. */
+  onMessage(link: Link, swarmId: string, message: SwarmMessage, slab: Slab, sealed?: Payload): void
   /** Called for each call and reply. On a standing link, it is also called for gossip messages. */
   onCall(link: Link, frameType: number, body: Buffer): void
   /** Called when a link that was full has room for data again. */
@@ -186,7 +181,8 @@ export class Link implements LinkOutlet {
     this.window = this.#machine.window
     this.window.isPathEmpty = () => this.window.lanes + this.parallel.size === 0 && packetsUnderWay(this.fd) === 0
     this.#reader = new FrameReader(
-      (frameType, channel, body, slab) => this.#frame(frameType, channel, body, slab),
+      (frameType, channel, body, slab, isSealed) =>
+        isSealed ? this.#sealedFrame(frameType, channel, body, slab) : this.#frame(frameType, channel, body, slab),
       options.heartbeatMs !== undefined,
       options.cipher,
     )
@@ -381,14 +377,14 @@ export class Link implements LinkOutlet {
 
   /** Handles a frame, with the time at which it was read. Frames about contents are tested first, because they are the hot path. */
   #frame(frameType: number, channel: number, body: Buffer, slab: Slab): void {
-    if (frameType >= FRAME_TYPES.open && this.remote !== undefined) return this.#content(frameType, channel, body, slab)
+    if (frameType >= FRAME_TYPES.open && this.remote !== undefined) return this.#content(channel, decodeBody(frameType, body), slab)
     if (isLinkFrame(frameType)) {
       const message = decodeLinkBody(frameType, body)
       if (isWireError(message)) this.#refuse(message)
       else this.#machine.handle(message, this.heardAt)
     } else if (this.#machine.isGreeted(this.heardAt)) {
       const isCall = frameType === FRAME_TYPES.call || frameType === FRAME_TYPES.reply || frameType === FRAME_TYPES.gossip
-      if (!isCall) return this.#content(frameType, channel, body, slab)
+      if (!isCall) return this.#content(channel, decodeBody(frameType, body), slab)
       if (this.#joined !== undefined) return this.close('it made a call on a parallel connection')
       this.#machine.used(this.heardAt)
       this.#countFrame()
@@ -396,22 +392,31 @@ export class Link implements LinkOutlet {
     }
   }
 
-  #content(frameType: number, channel: number, body: Buffer, slab: Slab): void {
+  #sealedFrame(frameType: number, channel: number, body: Buffer, slab: Slab): void {
+    if (!this.#machine.isGreeted(this.heardAt)) return
+    const message = frameType === FRAME_TYPES.data ? decodeBody(frameType, body) : undefined
+    if (message === undefined || isWireError(message) || message.type !== 'data') return this.close('it sealed a frame without chunks')
+    const opened = openRun(message.payload)
+    if (opened === undefined) return this.close('it sent a frame that fails authentication')
+    this.#content(channel, { ...message, payload: opened.chunks }, opened.slab, new Payload(message.payload, slab))
+    opened.slab.release()
+  }
+
+  #content(channel: number, message: SwarmMessage | WireError, slab: Slab, sealed?: Payload): void {
     this.#countFrame()
-    const message = decodeBody(frameType, body)
     if (isWireError(message)) return this.#refuse(message)
     if (message.type === 'open' && !this.#channels.opened(channel, message.swarmId)) return this.close('it opened too many channels')
     const swarmId = this.#channels.theirs.get(channel)
     if (swarmId === undefined) return this.close('it used a channel that it had not opened')
     const link = this.#joined?.link ?? this
-    if (message.type === 'data') this.#received(body.length - DATA_PREAMBLE_BYTES)
+    if (message.type === 'data') this.#received(message.payload.length)
     const { owner } = this.#options
     if (message.type === 'close') this.#channels.theirs.delete(channel)
     if (message.type === 'open' || message.type === 'close') this.#unproved.delete(channel)
     if (message.type === 'open' && owner.guard?.passes.admits(this.name, swarmId, message.proofs ?? new Uint8Array(0)) === false)
       this.#unproved.add(channel)
     else if (this.#unproved.has(channel)) owner.guard?.onUnproved(link, swarmId)
-    else if (link === this || message.type === 'data') owner.onMessage(link, swarmId, message, slab)
+    else if (link === this || message.type === 'data') owner.onMessage(link, swarmId, message, slab, sealed)
   }
 
   /**
@@ -472,21 +477,39 @@ export class Link implements LinkOutlet {
     if (this.isClosed) return payload.release()
     const { bytes } = payload
     const head = dataFrameHead(carrier.#channel(swarmId), firstChunk, count, bytes.length)
-    this.#handed(bytes.length)
-    if (carrier !== this) carrier.#handed(bytes.length)
-    carrier.sentFrames++
-    carrier.sentBytes += head.length + bytes.length
-    carrier.#queue(bytes.length)
-    const onWritten = (): void => {
-      carrier.#queue(-bytes.length)
-      payload.release()
-      if (this.#isQueueFull && this.hasRoom()) this.onRoom()
-    }
+    const onWritten = this.#hand(carrier, head, payload, bytes.length)
     if (carrier.#cipher !== undefined) return carrier.#cipher.write(carrier.socket, head, bytes, onWritten)
     carrier.socket.cork()
     carrier.socket.write(head)
     carrier.socket.write(bytes, onWritten)
     carrier.socket.uncork()
+  }
+
+  /** Whether chunks may be sent as sealed runs. */
+  get takesSealedRuns(): boolean {
+    return this.#cipher !== undefined && this.remoteVersion > OLDEST_VERSION && this.parallel.size === 0
+  }
+
+  /** Like `sendData`, for a sealed run. */
+  sendSealed(swarmId: string, firstChunk: number, count: number, sealed: Payload): void {
+    if (this.isClosed) return sealed.release()
+    const { bytes } = sealed
+    const head = dataFrameHead(this.#channel(swarmId), firstChunk, count, bytes.length)
+    this.#cipher!.writeSealed(this.socket, head, bytes, this.#hand(this, head, sealed, bytes.length - SEALED_EXTRA_BYTES))
+  }
+
+  /** Counts a frame with so many bytes of chunks as under way. Returns the function to call once the kernel has it. */
+  #hand(carrier: Link, head: Uint8Array, payload: Payload, chunkBytes: number): () => void {
+    this.#handed(chunkBytes)
+    if (carrier !== this) carrier.#handed(chunkBytes)
+    carrier.sentFrames++
+    carrier.sentBytes += head.length + payload.bytes.length
+    carrier.#queue(chunkBytes)
+    return () => {
+      carrier.#queue(-chunkBytes)
+      payload.release()
+      if (this.#isQueueFull && this.hasRoom()) this.onRoom()
+    }
   }
 
   sendCall(frameType: number, body: Uint8Array): void {

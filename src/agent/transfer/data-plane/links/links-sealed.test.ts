@@ -12,6 +12,7 @@ import { PeerCheck } from '../../../credentials/certificates/peer-check.ts'
 import { Payload } from '../buffers/slabs.ts'
 import { ClusterTrust } from '../testing/cluster-trust.ts'
 import { hello, LinksNode, speakTo, until } from '../testing/links-node.ts'
+import { sealRun } from './sealed-runs.ts'
 import { canLeaveTls } from './tls-exit.ts'
 
 const skip = canLeaveTls() ? false : 'NOT RUN: koffi cannot call the OpenSSL of this Node'
@@ -143,6 +144,51 @@ test('a changed byte ends a link that has left TLS, and its frame is not deliver
   await until('the link has ended', () => a.closed.length + b.closed.length === 2)
   assert.match(a.closed[0]!, /it sent a frame that fails authentication/)
   assert.equal(b.receivedBytes, 0)
+})
+
+test('a relay passes a sealed run on as it came, and neither its chunks nor its key can be read on the way', { skip }, async (t) => {
+  const [a, b, c] = [await open(t, 'a'), await open(t, 'b'), await open(t, 'c')]
+  const taps = [await tapOn(t, b), await tapOn(t, c)]
+  const [toB, toC] = [await a.links.dial(taps[0]!.address, 'b'), await b.links.dial(taps[1]!.address, 'c')]
+  const secret = Buffer.alloc(300_000, 'what nobody else may read ')
+  const run = sealRun(secret)
+  const [key, record] = [run.bytes.subarray(0, 16), run.bytes.subarray(32)].map((bytes) => Buffer.from(bytes).toString('latin1'))
+  let arrived: Buffer | undefined
+  b.onSealed = (_chunks, sealed) => toC.sendSealed(SWARM, 0, 1, sealed.retain())
+  c.onSealed = (chunks) => (arrived = Buffer.from(chunks))
+  toB.sendSealed(SWARM, 0, 1, run)
+  await until('all is acknowledged', () => toB.acknowledgedBytes + toC.acknowledgedBytes === 2 * secret.length)
+  assert.deepEqual(arrived, secret)
+  for (const seen of taps.map((tap) => tap.seen()))
+    assert.deepEqual([seen.includes(record!), seen.includes(key!), seen.includes('nobody else')], [true, false, false])
+})
+
+test('a changed byte anywhere in the frame of a sealed run ends the link, and no chunk is delivered', { skip }, async (t) => {
+  // The mark, the length, the type, the first chunk, the key, the link's tag, the chunks and their tag.
+  for (const [at, bits] of [
+    [0, 0x80],
+    [3, 32],
+    [4, 1],
+    [11, 1],
+    [20, 1],
+    [40, 1],
+    [1000, 1],
+    [2063, 1],
+  ] as const) {
+    const [a, b] = [await open(t, 'a'), await open(t, 'b')]
+    let position = -Infinity
+    const change: Filter = (bytes) => Buffer.from(bytes.map((byte) => (position++ === at ? byte ^ bits : byte)))
+    const link = await a.links.dial((await tapOn(t, b, () => change)).address, 'b')
+    link.send(SWARM, { type: 'have', ranges: [] })
+    await link.answers()
+    await until('the channel is open', () => b.messages.length === 2)
+    await link.answers()
+    position = 0
+    for (const chunk of [0, 1]) link.sendSealed(SWARM, chunk, 1, sealRun(Buffer.alloc(2000)))
+    await until('the link has ended', () => a.closed.length + b.closed.length === 2)
+    assert.match(a.closed[0]!, /it sent a frame that fails authentication/, `byte ${at}`)
+    assert.equal(b.receivedBytes, 0)
+  }
 })
 
 test('behind a firewall that insists on TLS records, the first dial succeeds and later ones stay in TLS', { skip }, async (t) => {

@@ -12,6 +12,8 @@ import { Payload, Slab } from '../buffers/slabs.ts'
 import { Stopwatch } from '../meters/stopwatch.ts'
 
 const RELAY_CACHE_BYTES = affordable(4 * 1024 * 1024)
+/** Sealed runs wait only for children, which are seldom further behind than this. */
+const SEALED_CACHE_BYTES = affordable(12 * 1024 * 1024)
 /** A link begins no further read while this many run, or this many bytes are being read. */
 const MAX_READS_PER_LINK = 4
 const MAX_READ_BYTES_PER_LINK = 1024 * 1024
@@ -28,6 +30,7 @@ export class ContentIo {
   /** Told after chunks were written. */
   readonly #written: () => void
   readonly #cache: RelayCache = new RelayCache(RELAY_CACHE_BYTES, (chunk) => this.#stored.manifest.chunkOffset(chunk))
+  readonly #sealed: RelayCache = new RelayCache(SEALED_CACHE_BYTES)
   readonly #reads: Map<Link, { count: number; bytes: number }> = new Map()
   readonly #held: Map<Link, () => void> = new Map()
   /** Called when the disk has caught up. */
@@ -74,6 +77,12 @@ export class ContentIo {
         this.#fail(error)
       },
     )
+  }
+
+  /** Keeps verified chunks in their sealed form (`links/sealed-runs.ts`); takes over one use of it. */
+  keepSealed(firstChunk: number, count: number, sealed: Payload): void {
+    this.#sealed.add(firstChunk, count, sealed)
+    this.#sealed.written(firstChunk)
   }
 
   /** Tries a synchronous write, which usually succeeds and needs no promise. Returns false if the chunks still have to be written. */
@@ -142,6 +151,11 @@ export class ContentIo {
     return this.#cache.get(firstChunk, count)
   }
 
+  /** The same for their sealed form. It is kept only while `isNeededAgain`. */
+  sealed(firstChunk: number, count: number, isNeededAgain: boolean): Payload | undefined {
+    return isNeededAgain ? this.#sealed.get(firstChunk, count) : this.#sealed.take(firstChunk, count)
+  }
+
   /** Chunks from the disk for a link; undefined when they are gone. Meanwhile they take `wireBytes` of its window. */
   async read(link: Link, firstChunk: number, count: number, bytes: number, wireBytes: number = bytes): Promise<Payload | undefined> {
     const reads = this.#reads.get(link) ?? { count: 0, bytes: 0 }
@@ -178,6 +192,7 @@ export class ContentIo {
     this.#isEnded = true
     this.#resume()
     this.#cache.clear()
+    this.#sealed.clear()
   }
 
   async #writing(write: Promise<void>): Promise<void> {

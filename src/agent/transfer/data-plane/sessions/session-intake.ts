@@ -22,9 +22,10 @@ export class SessionIntake {
   /** Called with each arriving chunk of a link or of multicast, as a view that is valid during the call. */
   onChunk: ((chunk: number, bytes: Uint8Array) => void) | undefined
   readonly #session: SessionState
-  /** The bytes that the machine is looking at, and whether they came compressed. */
+  /** The bytes that the machine is looking at, whether they came compressed, and their sealed form if they came in one. */
   #payload: Payload | undefined
   #isCompressed = false
+  #sealed: Payload | undefined
   #supplied: SuppliedBytes | undefined
   /** The supply brings only the chunks that are not on this disk. */
   #isSupplyPartial = false
@@ -55,7 +56,7 @@ export class SessionIntake {
     return !this.#isSupplyPartial ? -Infinity : this.isSupplied ? Infinity : this.#supplyEndedAt
   }
 
-  fromLink(link: Link, message: DataMessage, slab: Slab): void {
+  fromLink(link: Link, message: DataMessage, slab: Slab, sealed?: Payload): void {
     const { view, peerBytes, io } = this.#session
     const { firstChunk, count, payload } = message
     const bytes = firstChunk + count > view.knownChunks ? payload.length : view.rangeBytes(firstChunk, count)
@@ -63,7 +64,9 @@ export class SessionIntake {
     if (payload.length < bytes && bytes <= MAX_DATA_BODY_BYTES) this.#fromLinkCompressed(link, message, { firstChunk, count, bytes })
     else {
       slab.retain()
+      this.#sealed = sealed
       this.#show({ type: 'message', from: link.name, message }, new Payload(payload, slab))
+      this.#sealed = undefined
     }
     io.slowDown(link)
   }
@@ -157,11 +160,15 @@ export class SessionIntake {
   // ---- outputs ----
 
   write(firstChunk: number, count: number, written: Uint8Array): void {
-    const { view, io } = this.#session
+    const { view, io, peer } = this.#session
     for (let chunk = firstChunk, at = 0; this.onChunk !== undefined && chunk < firstChunk + count; chunk++)
       this.onChunk(chunk, written.subarray(at, (at += view.rangeBytes(chunk, 1))))
+    const sealed = written === this.#payload?.bytes ? this.#sealed : undefined
+    if (sealed !== undefined && peer.owes(firstChunk)) io.keepSealed(firstChunk, count, sealed.retain())
+    // Nobody asks a quiet peer for chunks, so it needs them only in the form in which its children get them.
+    const isCached = !this.#isCompressed && (sealed === undefined || !peer.isQuiet)
     // Chunks that the machine held back until their manifest came are copies, and lie in no slab.
-    io.write(firstChunk, count, this.#payload?.holding(written) ?? new Payload(written), !this.#isCompressed)
+    io.write(firstChunk, count, this.#payload?.holding(written) ?? new Payload(written), isCached)
   }
 
   reuse(fromChunk: number, upTo: number): void {

@@ -11,6 +11,7 @@
 import type { Priority, Yielding } from '../../../../core/lib/priority.ts'
 import { Random } from '../../../../core/lib/random.ts'
 import type { SwarmMessage } from '../../../../core/swarm/frames.ts'
+import { LONG_FRAME_BYTES } from '../../../../core/swarm/links/link-acks.ts'
 import { SwarmPeer } from '../../../../core/swarm/peer.ts'
 import type { PeerInput, PeerOutput } from '../../../../core/swarm/peer-types.ts'
 import type { TrackedPeer, TrackerOutput } from '../../../../core/swarm/planning/tracker-types.ts'
@@ -18,13 +19,14 @@ import { asPolycastError, fail, serialiseError, withDamage, type PolycastError }
 import { MachineDriver, type DrivenMachine } from '../../../../system/time/machine-driver.ts'
 import { unlessAborted, whenAborted } from '../../../../system/waiting.ts'
 import type { StoredContent } from '../../store/contract.ts'
-import type { Payload, Slab } from '../buffers/slabs.ts'
+import { LARGEST_SLAB_BYTES, type Payload, type Slab } from '../buffers/slabs.ts'
 import { SessionCompression } from '../compression/session-compression.ts'
 import { QUICK_BYTES_PER_SEC } from '../lanes/lane-bundle.ts'
 import { diskStalled } from '../lanes/lane-pool.ts'
 import { SessionLanes } from '../lanes/session-lanes.ts'
 import type { Run } from '../lanes/thread/run-records.ts'
 import type { Link } from '../links/link.ts'
+import { sealRun } from '../links/sealed-runs.ts'
 import { ContentMulticast } from '../multicast/content-multicast.ts'
 import type { RateLimit } from '../rates/rate-limit.ts'
 import { SessionPriority } from '../rates/session-priority.ts'
@@ -342,11 +344,11 @@ export class Session implements SessionState {
     this.arrivals.look()
   }
 
-  message(link: Link, message: SwarmMessage, slab: Slab): void {
+  message(link: Link, message: SwarmMessage, slab: Slab, sealed?: Payload): void {
     if (this.isEnded) return
     if (message.type !== 'data') return this.peers.message(link, message)
     this.peers.meet(link)
-    this.intake.fromLink(link, message, slab)
+    this.intake.fromLink(link, message, slab, sealed)
   }
 
   linkClosed(link: Link): void {
@@ -417,6 +419,12 @@ export class Session implements SessionState {
       kept?.release()
       return compressed === undefined ? run.bytes : this.#sendData(link, run, compressed)
     }
+    const sealed = isTried || !link.takesSealedRuns ? undefined : this.io.sealed(firstChunk, count, this.peer.owes(firstChunk))
+    if (sealed !== undefined) {
+      kept?.release()
+      link.sendSealed(this.swarmId, firstChunk, count, sealed)
+      return run.bytes
+    }
     const cached = kept ?? this.io.cached(firstChunk, count)
     if (cached !== undefined) return this.#sendData(link, run, isTried ? this.compression.compress(run, cached) : cached)
     const expectedBytes = isTried ? Math.ceil(share * run.bytes) : undefined
@@ -452,7 +460,10 @@ export class Session implements SessionState {
     this.compression.savedSentBytes += bytes - wireBytes
     // Runs of a live content are not spread over parallel connections, because its receiver treats an overtaken run as lost.
     const carrier = this.host.paths.carrier(link, !this.view.isLive && this.priority !== 'low')
-    link.sendData(this.swarmId, firstChunk, count, payload, carrier)
+    if (link.takesSealedRuns && wireBytes === bytes && bytes >= LONG_FRAME_BYTES && bytes <= LARGEST_SLAB_BYTES) {
+      link.sendSealed(this.swarmId, firstChunk, count, sealRun(payload.bytes))
+      payload.release()
+    } else link.sendData(this.swarmId, firstChunk, count, payload, carrier)
     return wireBytes
   }
 

@@ -18,7 +18,7 @@ import type { LongPaths } from '../paths/long-paths.ts'
 import type { BundleHost } from '../lanes/lane-bundle.ts'
 import type { SessionHost } from './swarm-session-host.ts'
 import { Session, type SessionOptions } from './session.ts'
-import type { Slab } from '../buffers/slabs.ts'
+import type { Payload, Slab } from '../buffers/slabs.ts'
 import { SwarmDetails } from '../meters/swarm-details.ts'
 import { TransferMeters } from '../meters/transfer-meters.ts'
 import { UnderWay } from '../meters/under-way.ts'
@@ -247,9 +247,9 @@ export class SwarmSessions {
 
   // ---- links ----
 
-  message(link: Link, swarmId: string, message: SwarmMessage, slab: Slab): void {
+  message(link: Link, swarmId: string, message: SwarmMessage, slab: Slab, sealed?: Payload): void {
     const session = this.#sessions.get(swarmId)
-    if (session !== undefined) session.message(link, message, slab)
+    if (session !== undefined) session.message(link, message, slab, sealed)
     else this.#earlyMessage(link, swarmId, message)
     this.pump.fillAll()
   }

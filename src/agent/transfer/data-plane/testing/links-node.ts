@@ -8,6 +8,7 @@ import { Writer } from '../../../../core/wire/writer.ts'
 import { HIGHEST_VERSION, PROTOCOL_VERSION } from '../../../../core/swarm/links/link-frames.ts'
 import { ManualClock } from '../../../../system/testing/manual-clock.ts'
 import type { TrustMaterial } from '../../../credentials/certificates/material.ts'
+import type { Payload } from '../buffers/slabs.ts'
 import type { Link } from '../links/link.ts'
 import { Links } from '../links/links.ts'
 import { RateLimit } from '../rates/rate-limit.ts'
@@ -25,6 +26,7 @@ export class LinksNode {
   readonly closed: string[] = []
   room = 0
   receivedBytes = 0
+  onSealed: (chunks: Uint8Array, sealed: Payload) => void = () => undefined
   address = ''
   last: Link | undefined
   onCall: (link: Link, frameType: number, body: Buffer) => void = () => undefined
@@ -50,7 +52,8 @@ export class LinksNode {
       owner: {
         onLane: (connection, token) => this.onLane(connection, token),
         onHello: (link) => (this.last = link),
-        onMessage: (_link, _swarmId, message) => {
+        onMessage: (_link, _swarmId, message, _slab, sealed) => {
+          if (message.type === 'data' && sealed !== undefined) this.onSealed(message.payload, sealed)
           if (message.type === 'data') this.receivedBytes += message.payload.length
           else this.messages.push(message)
         },
