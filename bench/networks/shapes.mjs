@@ -46,9 +46,9 @@ export const SHAPES = {
   },
   'three-speeds': {
     title: 'machines of three speeds',
-    megabytes: 48,
+    megabytes: 24,
     receiverCount: 12,
-    rate: 50,
+    rate: 20,
     shares: [1, 0.5, 0.2],
     counted: { quick: 'usual' },
     awaited: 'usual',

@@ -184,3 +184,26 @@ test('after a slow start, a window that runs empty after each long frame still g
   }
   assert.equal(window.sizeBytes, 8 * MIB)
 })
+
+test("a hello that has waited for the CPU does not keep a mesh's uplink small, if the kernel knows the path", () => {
+  const limitWith = (kernelMs: number): number => {
+    const uplink = new Uplink<LinkWindow>(() => undefined)
+    const open = (helloMs: number): LinkWindow => {
+      const window = new LinkWindow({ minWindowBytes: 256 * KIB, maxWindowBytes: 8 * MIB }, uplink, () => undefined)
+      window.greeted(0, 0, helloMs)
+      window.kernelMs = kernelMs
+      return window
+    }
+    // The link that was opened in time leads to a slow receiver. The other's frames arrive at once, and are acknowledged 60 ms later.
+    const [slow, quick] = [open(1), open(80)]
+    for (let turn = 0, now = 1000; turn < 40; turn++, now += 200) {
+      const [window, tripMs, oneWayMs] = turn % 4 === 0 ? [slow, 190, 150] : [quick, 60, 0]
+      const frames = Math.min(64, Math.ceil(uplink.meshLoad((uplink.receivedAt = now)).limitBytes / (16 * KIB)))
+      for (let frame = 0; frame < frames; frame++) window.sent(16 * KIB, now)
+      window.acknowledged(window.arrivedBytes + frames * 16 * KIB, now + tripMs, now + oneWayMs)
+    }
+    return uplink.limitBytes
+  }
+  assert.ok(limitWith(Infinity) < 64 * KIB)
+  assert.ok(limitWith(0.1) > 256 * KIB)
+})

@@ -61,6 +61,11 @@ export class LinkWindow implements UplinkUser {
   movedAt = 0
   /** The round trip of the hello, ms. */
   helloMs: number = Infinity
+  /**
+   * The kernel's shortest round trip at the time of the hello, ms. The driver sets it where the kernel tells. The hello's own may include a
+   * wait for the CPU, which the uplink would take for a queue that never drains.
+   */
+  kernelMs: number = Infinity
   /** The number of lanes that carry the link's data. The driver sets it. */
   lanes = 0
   /** The number of connections that carry the link's data when there are no lanes. The driver sets it. */
@@ -212,7 +217,7 @@ export class LinkWindow implements UplinkUser {
     // For a relay, and for parallel connections, which have to be kept busy, only the wait in the network counts against the uplink. For an
     // origin the wait for TCP counts too, since it gains nothing by handing out runs before TCP takes them.
     const uplinkWaitMs = this.#uplink.isRelaying(now) || this.connections > 1 ? Math.min(waitMs, this.networkWaitMs) : waitMs
-    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, uplinkWaitMs, Math.min(this.helloMs, delayMs), now)
+    this.#uplink.measured(ackedBytes, frame.loadBytes, tripMs, uplinkWaitMs, Math.min(this.helloMs, this.kernelMs, delayMs), now)
     // The wait of the acknowledgement in the other side's queue. On a long path it adds up to one more bandwidth-delay product.
     const returnWaitMs = Math.max(0, tripMs - waitMs - delayMs)
     const neededBytes = PRODUCTS * this.#path.bytes + rate * Math.min(delayMs, returnWaitMs) + this.#laneBytes(frame.bytes)

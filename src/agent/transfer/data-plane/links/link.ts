@@ -599,6 +599,7 @@ export class Link implements LinkOutlet {
   onHello(remote: Hello): void {
     this.remote = remote
     this.name = remote.name
+    this.window.kernelMs = this.pathMs ?? Infinity
     this.#options.onHello(this)
   }
 
