@@ -208,6 +208,8 @@ export class SuperSeeding {
   /** A neighbour has announced chunks. It may have whole runs that were not handed out. */
   announced(neighbour: Neighbour, ranges: Ranges, now: number): void {
     const { have, runChunks } = this.#state
+    // A single claim to have everything would end the handing out, true or not. Its runs count once other peers have got them.
+    if (this.#state.isFull(neighbour)) return
     for (let at = 0; at < ranges.length; at += 2) {
       const end = Math.min(ranges[at]! + ranges[at + 1]!, have.length)
       for (let run = Math.floor(Math.max(ranges[at]!, this.#releasedBelow) / runChunks); run * runChunks < end; run++) {
