@@ -88,6 +88,25 @@ test('get -o writes while a URL arrives', async (t) => {
     assert.equal((await stat(join(folder, 'sized'))).mode & 0o777, 0o640)
   })
 
+  await t.test("a large file is the store's own copy, and is served from there until it is edited", async () => {
+    const [source, folder] = [await heldSource(t), await newFolder('large')]
+    source.bytes = Buffer.concat(Array.from({ length: 6 }, randomText))
+    source.release()
+    const getTo = async (name: string): Promise<unknown> => {
+      const { code, stdout, stderr } = await agent.startCli('get', source.url, '-o', join(folder, name), '--mode', '0640', '--json').result
+      assert.equal(code, 0, stderr)
+      assert.ok(source.bytes.equals(await readFile(join(folder, name))))
+      const { mode, nlink } = await stat(join(folder, name))
+      assert.deepEqual([mode & 0o777, nlink], [0o640, 1])
+      return (JSON.parse(stdout.trim().split('\n').at(-1)!) as { result: { method: string } }).result.method
+    }
+    assert.deepEqual([await getTo('a'), await getTo('b')], ['move', 'copy'])
+    await writeFile(join(folder, 'a'), 'edited', { flag: 'r+' })
+    await getTo('c')
+    assert.deepEqual((await readdir(folder)).toSorted(), ['a', 'b', 'c'])
+    assert.equal((await readFile(join(folder, 'a'))).toString('latin1', 0, 6), 'edited')
+  })
+
   const asRoot = { skip: process.getuid?.() !== 0 && 'NOT RUN: it needs root' }
   await t.test('a block device that is too small is refused before it is written', asRoot, async (t) => {
     const [source, image] = [await heldSource(t), join(await newFolder('device'), 'image')]

@@ -14,8 +14,8 @@ export interface Brought {
 /** Has the agent fetch a content again after a read of it has failed. Throws if that cannot help. */
 export type FetchAgain = (error: unknown) => Promise<void>
 
-/** Moves a file that has the whole content to a new path. Resolves with false if there is none. */
-type MoveCopy = (path: string) => Promise<boolean>
+/** The ways to bring a file that has the whole content to a new path. */
+type WholeCopies = Pick<OutputSource, 'cloneTo' | 'giveTo'>
 
 /** A content for `writeOutput`; every read fails once `signal` aborts. */
 export class ApiSource implements OutputSource {
@@ -24,19 +24,19 @@ export class ApiSource implements OutputSource {
   readonly treeBytes: number
   readonly #api: ApiClient
   readonly #signal: AbortSignal
-  readonly #moveCopy: MoveCopy | undefined
+  readonly #copies: WholeCopies | undefined
 
-  private constructor(api: ApiClient, { contentId, totalBytes }: Brought, treeBytes: number, signal: AbortSignal, moveCopy?: MoveCopy) {
+  private constructor(api: ApiClient, { contentId, totalBytes }: Brought, treeBytes: number, signal: AbortSignal, copies?: WholeCopies) {
     this.id = contentId
     this.totalBytes = totalBytes
     this.treeBytes = treeBytes
     this.#api = api
     this.#signal = signal
-    this.#moveCopy = moveCopy
+    this.#copies = copies
   }
 
-  static async open(api: ApiClient, content: Brought, signal: AbortSignal, moveCopy?: MoveCopy): Promise<ApiSource> {
-    if (content.mediaType !== TREE_MEDIA_TYPE) return new ApiSource(api, content, 0, signal, moveCopy)
+  static async open(api: ApiClient, content: Brought, signal: AbortSignal, copies?: WholeCopies): Promise<ApiSource> {
+    if (content.mediaType !== TREE_MEDIA_TYPE) return new ApiSource(api, content, 0, signal, copies)
     const treeBytes = await findTreeBytes(new ApiSource(api, content, 0, signal), content.totalBytes)
     return new ApiSource(api, content, treeBytes, signal)
   }
@@ -90,11 +90,10 @@ export class ApiSource implements OutputSource {
   }
 
   cloneTo(path: string): Promise<boolean> {
-    return this.#moveCopy?.(path) ?? Promise.resolve(false)
+    return this.#copies?.cloneTo(path) ?? Promise.resolve(false)
   }
 
-  /** The agent's files cannot be taken over. */
-  giveTo(): Promise<boolean> {
-    return Promise.resolve(false)
+  giveTo(...args: Parameters<OutputSource['giveTo']>): Promise<boolean> {
+    return this.#copies?.giveTo(...args) ?? Promise.resolve(false)
   }
 }

@@ -17,6 +17,8 @@ export interface CopyTarget {
   readonly writtenBytes: number
   /** Whether no byte should wait for more to come. */
   readonly isEager: boolean
+  /** Whether the target will get an arriving content in a cheaper way than by a copy. */
+  canDoWithout?(content: ContentInfo): Promise<boolean>
   /** Prepares for another content. If it resolves with true, the written bytes are a prefix of that content. Else it takes no bytes. */
   switchTo(content: Pick<ContentInfo, 'name' | 'mediaType' | 'totalBytes'>, readPrefix: ReadPrefix): Promise<boolean>
   /** Resolves with false if the target has given up, and has dropped its bytes. */
@@ -91,6 +93,7 @@ export class ArrivingCopy {
     const info = await this.#lookUp(idOrPrefix, signal)
     if (!(await this.#isCopyOf(info.id, signal))) {
       this.#copiedId = undefined
+      if ((await target.canDoWithout?.(info)) === true) return
       if (!(await target.switchTo(info, (length) => this.#read(info, 0, length, signal)))) return
       this.#copiedId = info.id
     }

@@ -18,6 +18,7 @@ import { findDestination } from '../../outputs/open-job.ts'
 import { partPath } from '../../outputs/stage-name.ts'
 import { TREE_MEDIA_TYPE } from '../../outputs/tree-bytes.ts'
 import type { CopyTarget } from './arriving-copy.ts'
+import { suitsTaking } from './store-copy.ts'
 
 /** The file while it is open. */
 interface Opened {
@@ -43,6 +44,14 @@ export class EarlyFile implements CopyTarget {
 
   get writtenBytes(): number {
     return this.#writtenBytes
+  }
+
+  /** If the store's own copy will become the file, this one is not needed, and neither are the bytes of an earlier content in it. */
+  async canDoWithout(content: ContentInfo): Promise<boolean> {
+    const destination = this.#destinationOf(content.name)
+    if (destination === undefined || !(await suitsTaking(content, destination))) return false
+    await this.discard()
+    return true
   }
 
   /** Starts again with an empty file. */

@@ -21,6 +21,7 @@ import type { ApiClient } from '../client/api-client.ts'
 import { ApiSource, type FetchAgain } from './api-source.ts'
 import { ArrivingCopy } from './arriving-copy.ts'
 import { EarlyFile } from './early-file.ts'
+import { takeStoreCopy } from './store-copy.ts'
 import { absolutePath } from '../arguments/exact-paths.ts'
 import { Failure, failure } from '../client/failure.ts'
 
@@ -98,7 +99,11 @@ export class PathOutput {
     return worded<OutputMethod>(path, async () => {
       await this.#copy.stop()
       // The rest is copied only when the file is wanted, since the plan may refuse the path or find it unchanged.
-      const source = await ApiSource.open(this.#api, content, signal, (staged) => this.#moveEarly(content, staged, signal))
+      const source = await ApiSource.open(this.#api, content, signal, {
+        cloneTo: (staged) => this.#moveEarly(content, staged, signal),
+        // A content that was in the store before this get may be there for others, so it keeps its copy.
+        giveTo: async (...args) => content.from !== 'store' && takeStoreCopy(this.#api, content, ...args),
+      })
       const found = await fs.promises.stat(nativePath(path)).catch(() => undefined)
       if (found !== undefined && !found.isDirectory() && (!found.isFile() || descriptorOf(path) !== undefined)) {
         if (found.isBlockDevice()) await requireRoom(path, found, content.totalBytes)
@@ -112,9 +117,9 @@ export class PathOutput {
       const overwrite = this.#mayReplace ?? found?.isDirectory() !== true
       const { followCopy } = await import('../../outputs/file-copy.ts')
       const request = { overwrite, roots: ['/'], umask: ownUmask(), attributes, isGet: true, placing } as const
-      await writeOutput(source, path, request, { ...HOST, followCopy })
-      // The bytes were copied from the agent, also those of a file that was written early.
-      return 'copy'
+      const { method } = await writeOutput(source, path, request, { ...HOST, followCopy })
+      // A file that was written early counts as a clone there, but its bytes were copied from the agent.
+      return method === 'move' ? method : 'copy'
     })
   }
 

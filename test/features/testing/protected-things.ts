@@ -147,7 +147,7 @@ export const THINGS: readonly Thing[] = [
     routes: lines(`
       DELETE /v1/gets/{id}, DELETE /v1/contents/{id}, PUT /v1/contents/{id}/pin, DELETE /v1/contents/{id}/pin
       POST /v1/contents/{id}/verify, POST /v1/gc, PUT /v1/tags, PUT /v1/rates, PUT /v1/state/{name}, DELETE /v1/state/{name}
-      POST /v1/doctor, GET /v1/support, POST /v1/join, POST /v1/leave`),
+      POST /v1/contents/{id}/offer, POST /v1/contents/{id}/offer/end, POST /v1/doctor, GET /v1/support, POST /v1/join, POST /v1/leave`),
   },
   {
     thing: 'the handlers of other machines',

@@ -175,6 +175,14 @@ const CALLS: Record<string, (api: TestApi, ids: { content: string; source: strin
     await api.ask('GET', `/v1/contents/${content}/data`, { headers: { range: 'bytes=99999999-' } }),
     await api.ask('GET', '/v1/contents/00000000/data'),
   ],
+  offerContent: async (api, { content }) => [
+    await api.ask('POST', `/v1/contents/${content}/offer`, { body: { key: 'a'.repeat(32) } }),
+    await api.ask('POST', `/v1/contents/${content}/offer`, { body: { key: '../data' } }),
+  ],
+  endContentOffer: async (api, { content }) => [
+    await api.ask('POST', `/v1/contents/${content}/offer/end`, { body: { key: 'a'.repeat(32) } }),
+    await api.ask('POST', `/v1/contents/${content}/offer/end`, { body: { key: 'a'.repeat(32), takenTo: 'relative' } }),
+  ],
   pinContent: async (api, { content }) => [
     await api.ask('PUT', `/v1/contents/${content}/pin`),
     await api.ask('PUT', '/v1/contents/00000000/pin'),

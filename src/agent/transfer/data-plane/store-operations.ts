@@ -167,11 +167,29 @@ export class StoreOperations extends Forwarder<OfStore> {
     onWait?: (member: string) => void,
     signal?: AbortSignal,
   ): Promise<OutputResult> {
-    const stored = this.#store.find(contentId)
-    if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    const stored = this.#require(contentId)
     await this.#requireMemory(stored)
     const request = { ...ordered, onWait: (member: string) => (signal?.aborted === true ? signal.throwIfAborted() : onWait?.(member)) }
     return this.#memory.forOutput(stored, dest, request, () => this.#write(contentId, stored, dest, request), signal)
+  }
+
+  /**
+   * Gives the store's copy of a complete file a second name that ends with `key`, for a program to rename. Returns its path, or undefined
+   * if the store has no copy that it can do without. `endOffer` should follow.
+   */
+  async offerCopy(contentId: string, key: string): Promise<string | undefined> {
+    return this.#require(contentId).offerCopy(key)
+  }
+
+  /** Ends an offer. If the store finds its copy at the real path `takenTo`, the content lies there from now on. Else it keeps a copy. */
+  async endOffer(contentId: string, key: string, takenTo?: string): Promise<void> {
+    return this.#require(contentId).endOffer(key, takenTo)
+  }
+
+  #require(contentId: string): StoredContent {
+    const stored = this.#store.find(contentId)
+    if (stored === undefined) throw fail('content-not-found', { id: contentId, where: 'here' })
+    return stored
   }
 
   async #write(contentId: string, stored: StoredContent, dest: string, request: OutputRequest): Promise<OutputResult> {

@@ -17,9 +17,9 @@ export interface ContentCore
   readonly pages: ContentPages
   readonly fresh: FreshChunks
   readonly followers: ContentFollower[]
-  readonly isShared: boolean
   readonly wasComplete: boolean
   readonly isHandingOver: boolean
+  isShared: boolean
   stamp: FileStamp | undefined
   takenBytes: number | undefined
   dest: string | undefined

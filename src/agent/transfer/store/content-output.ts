@@ -1,21 +1,22 @@
 /** Writes one content to paths of the machine: early, while it arrives, and when it is complete. */
 import { access } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { canShareBlocks } from '../../../system/files/shared-blocks.ts'
 import type { EarlyStage } from '../../../outputs/early-stage.ts'
 import { isPolycastError } from '../../../system/errors.ts'
-import { errnoOf, unlessNoSpace } from '../../../system/errno.ts'
+import { unlessNoSpace } from '../../../system/errno.ts'
 import { onAbort } from '../../../system/waiting.ts'
 import type { ContentHost } from './content-host.ts'
 import { ArrivingContent } from './placed/arriving-content.ts'
-import { Handover } from './placed/handover.ts'
+import { Handover, mayBeGiven } from './placed/handover.ts'
+import { keepOwnCopy, offerCopy, takenFile, withdrawOffer } from './placed/offered-copy.ts'
 import type { OutputOptions, Written } from './store-output.ts'
 import type { ContentCore } from './content-core.ts'
 import type { ContentSync } from './content-sync.ts'
 import { readStamp } from './content-sync.ts'
 import { findHung, findHungBelow, trace, watch } from '../../../system/mounts/hung-disks.ts'
 import { mountOf, type Mount } from '../../../system/mounts/mount-table.ts'
-import { pooled } from '../../../system/mounts/pool-calls.ts'
+import { crossesMounts } from '../../../system/files/move-file.ts'
 import { isDiskTight } from './space/free-space.ts'
 
 /** A directory shorter than this is not staged early, because it arrives before the stage could begin. */
@@ -83,6 +84,41 @@ export class ContentOutput<Content extends ContentCore> {
     } finally {
       release()
     }
+  }
+
+  /** See `StoreOperations.offerCopy`. */
+  async offerCopy(key: string): Promise<string | undefined> {
+    const content = this.#content
+    return this.#heldInTurn(async () => {
+      if (content.stamp === undefined) return undefined
+      await content.writesEnded()
+      await this.#checkStamp()
+      return offerCopy(content, key)
+    })
+  }
+
+  /** See `StoreOperations.endOffer`. */
+  async endOffer(key: string, takenTo: string | undefined): Promise<void> {
+    const content = this.#content
+    await withdrawOffer(content, key)
+    // The destination's file system may hang, so it is asked before the turn.
+    const files = takenTo === undefined ? undefined : await takenFile(content, takenTo)
+    await this.#heldInTurn(async () => {
+      if (files === undefined || content.stamp === undefined || !mayBeGiven(content)) return keepOwnCopy(content)
+      await new Handover(content).end(files.pathAt(0), files).catch(content.onDiskError)
+      this.#host.liesAt(content, files.pathAt(0))
+    })
+  }
+
+  #heldInTurn<T>(work: () => Promise<T>): Promise<T> {
+    const content = this.#content
+    const release = content.hold('an output')
+    return content.location
+      .inTurn(() => {
+        content.checkUsable()
+        return work()
+      })
+      .finally(release)
   }
 
   /** Callers that come during a check share the next one. Otherwise each of them would verify the same changed files. */
@@ -181,8 +217,7 @@ export class ContentOutput<Content extends ContentCore> {
   }
 }
 
-/** Whether a file can be neither renamed nor cloned between two directories. Linux compares their mounts before it looks for the file. */
+/** Whether a file can be neither renamed nor cloned between two directories. */
 async function mustBeCopied(from: string, to: string): Promise<boolean> {
-  const errno = await pooled.rename(join(from, 'no-such-file'), join(to, 'no-such-file')).catch(errnoOf)
-  return errno === 'EXDEV' && !((await canShareBlocks(from)) && (await canShareBlocks(to)))
+  return (await crossesMounts(from, to)) && !((await canShareBlocks(from)) && (await canShareBlocks(to)))
 }

@@ -235,6 +235,10 @@ export interface StoredContent {
   stageEarly(dest: string, options: OutputOptions, signal: AbortSignal): Promise<void>
   /** Writes a complete content to a path outside of the store: aside, then renamed. */
   output(dest: string, options?: OutputOptions): Promise<Written>
+  /** See `StoreOperations.offerCopy`. */
+  offerCopy(key: string): Promise<string | undefined>
+  /** See `StoreOperations.endOffer`. */
+  endOffer(key: string, takenTo: string | undefined): Promise<void>
   /**
    * Checks that the files of a complete content are unchanged since `finish`, and verifies those that somebody wrote to.
    * False means that chunks are missing now.

@@ -478,6 +478,14 @@ export class Content implements StoredContent, ContentCore {
     return this.#output.write(dest, options)
   }
 
+  offerCopy(key: string): Promise<string | undefined> {
+    return this.#output.offerCopy(key)
+  }
+
+  endOffer(key: string, takenTo: string | undefined): Promise<void> {
+    return this.#output.endOffer(key, takenTo)
+  }
+
   checkUnchanged(): Promise<boolean> {
     return this.#output.checkUnchanged()
   }

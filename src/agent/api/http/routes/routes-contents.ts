@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { contentsOf, ownContent } from '../content-rights.ts'
 import { contentOf, readContent } from '../read-content.ts'
 import { json, routesOf, DONE, ok } from '../route.ts'
-import { contentInfo, contentList, done, gcResult, verifyResult } from '../schemas/schemas.ts'
+import { contentInfo, contentList, copyOffer, done, gcResult, offerEnd, offerOrder, verifyResult } from '../schemas/schemas.ts'
 
 const ONE = { pathParams: { id: 'a content id, or at least 8 digits of one' }, errors: ['content-not-found', 'content-ambiguous'] } as const
 
@@ -68,6 +68,37 @@ export const CONTENT_ROUTES = [
     },
     errors: [...ONE.errors, 'content-incomplete'],
     handle: readContent,
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/contents/{id}/offer',
+    operationId: 'offerContent',
+    role: 'admin',
+    summary: "Give the store's copy of a file a second name, which the agent's user can rename",
+    ...ONE,
+    body: offerOrder,
+    responses: { 200: json('The offer.', copyOffer) },
+    errors: [...ONE.errors, 'content-incomplete', 'content-damaged'],
+    async handle({ parts, path, body }) {
+      const { id } = await contentOf(parts, path.id)
+      return ok({ path: await parts.dataPlane.offerCopy(id, body.key) })
+    },
+  }),
+  route({
+    method: 'POST',
+    path: '/v1/contents/{id}/offer/end',
+    operationId: 'endContentOffer',
+    role: 'admin',
+    summary: 'End an offer',
+    description: 'If the offered file is at `takenTo`, the store reads the content from there, and has no copy of its own any more.',
+    ...ONE,
+    body: offerEnd,
+    responses: { 200: json('The offer has ended.', done) },
+    async handle({ parts, path, body }) {
+      const { id } = await contentOf(parts, path.id)
+      await parts.dataPlane.endOffer(id, body.key, body.takenTo)
+      return DONE
+    },
   }),
   route({
     method: 'PUT',

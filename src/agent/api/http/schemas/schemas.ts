@@ -171,6 +171,22 @@ export const verifyResult = answer('VerifyResult', 'The result of a verification
   bad: z.array(z.int()).describe('chunks that were dropped; a get fetches them again'),
 })
 
+const offerKey = z
+  .string()
+  .regex(/^[0-9a-f]{32}$/)
+  .describe('32 random hex digits, with which the offered name ends')
+
+export const offerOrder = request('OfferOrder', "A request for the store's copy of a file.", { key: offerKey })
+
+export const offerEnd = request('OfferEnd', 'The end of an offer.', {
+  key: offerKey,
+  takenTo: z.string().startsWith('/').optional().describe('the real path that the offered file has now'),
+})
+
+export const copyOffer = answer('CopyOffer', "The store's copy of a file, offered to a program on its machine.", {
+  path: z.string().optional().describe('the name to rename; left out if the store has no copy that it can do without'),
+})
+
 export const done = answer('Done', 'It is done.', { isDone: z.literal(true) })
 
 export const health = answer('Health', 'The process answers.', { status: z.literal('ok') })

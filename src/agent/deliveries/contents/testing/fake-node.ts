@@ -285,6 +285,15 @@ export class FakeNode implements DataPlane {
     return alive(this, Promise.resolve({ method: 'copy' }))
   }
 
+  /** The fake keeps its contents in memory, so it has no file to offer. */
+  async offerCopy(contentId: string): Promise<undefined> {
+    this.#must(contentId)
+  }
+
+  async endOffer(contentId: string): Promise<void> {
+    this.#must(contentId)
+  }
+
   /** The fake has no chunks, so all pieces cost the same. */
   async pieceEnds(): Promise<number[]> {
     return []

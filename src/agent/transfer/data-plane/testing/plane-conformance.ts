@@ -48,6 +48,17 @@ const CASES: Record<string, (pair: PlanePair) => Promise<void>> = {
     )
   },
 
+  async 'an offer of a copy that nobody takes changes nothing'(pair) {
+    const { bytes, ticket, contentId } = await published(pair, 'offered')
+    await assert.rejects(pair.b.offerCopy(contentId, 'key'), { code: 'content-not-found' })
+    await pair.b.fetch(ticket).done
+    const path = await pair.b.offerCopy(contentId, 'key')
+    if (path !== undefined) assert.deepEqual(await readFile(path), bytes)
+    await pair.b.endOffer(contentId, 'key')
+    if (path !== undefined) await assert.rejects(readFile(path), { code: 'ENOENT' })
+    assert.deepEqual(Buffer.from(await pair.b.read(contentId, 0, BYTES)), bytes)
+  },
+
   async 'work ahead of an output changes nothing by itself'(pair) {
     const { bytes, ticket, contentId } = await published(pair, 'ahead')
     const [dest, abort] = [join(pair.directory, 'ahead-out'), new AbortController()]

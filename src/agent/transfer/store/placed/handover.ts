@@ -12,7 +12,7 @@ import * as fs from 'node:fs'
 import { dirname, join } from 'node:path'
 import { errorCode } from '../../../../core/lib/unknown-values.ts'
 import { FileList } from '../../../../outputs/disk/file-list.ts'
-import { nativePath } from '../../../../system/files/native-path.ts'
+import { moveFile } from '../../../../system/files/move-file.ts'
 import { cloneFile, closeFile, hasOtherNames, openFile, replaceFile, shortenFile, syncFile } from '../disk/files.ts'
 import { freeBytes, freeingLater, isSameDisk, writableBytes } from '../space/free-space.ts'
 import type { ContentState } from '../content-state.ts'
@@ -54,8 +54,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
   async giveTo(path: string, replaces: boolean, prepare: (fd: number) => Promise<void>): Promise<boolean> {
     const content = this.#content
     const bytes = content.totalBytes ?? 0
-    if (content.placedAt !== undefined || !content.loans.isEmpty || content.isPinned || bytes === 0) return false
-    if (!(await isSameDisk(content.path, dirname(path)))) return false
+    if (!mayBeGiven(content) || !(await isSameDisk(content.path, dirname(path)))) return false
     await content.requireGood(0, bytes)
     const real = await realPathIn(new Map(), path)
     const fd = await openFile(content.path, 'r+')
@@ -69,7 +68,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
       // Saved before the rename, so a start after a crash finds the bytes under one name or the other.
       await savePlacements(this.#places, [placement])
       try {
-        await moveFile(content.path, path, replaces)
+        await freeingLater(path, () => moveFile(content.path, path, replaces))
       } catch (error) {
         fs.fchmodSync(fd, before.mode & 0o777)
         await savePlacements(this.#places, [])
@@ -147,16 +146,7 @@ export class Handover implements Pick<OutputSource, 'cloneTo' | 'giveTo' | 'lies
   }
 }
 
-/** Renames a file. Without `replaces` the new name must be free. */
-async function moveFile(from: string, to: string, replaces: boolean): Promise<void> {
-  if (!replaces) {
-    try {
-      await fs.promises.link(from, nativePath(to)) // unlike rename, fails when somebody made the name meanwhile
-      return await fs.promises.unlink(from)
-    } catch (error) {
-      if (errorCode(error) === 'EEXIST' || errorCode(error) === 'EXDEV') throw error
-      // The file system has no hard links, so the plain rename below is used.
-    }
-  }
-  await freeingLater(to, () => fs.promises.rename(from, nativePath(to)))
+/** Whether the data file holds all of a content, and the store may do without it. */
+export function mayBeGiven({ placedAt, loans, isPinned, totalBytes = 0 }: ContentState): boolean {
+  return placedAt === undefined && loans.isEmpty && !isPinned && totalBytes > 0
 }
