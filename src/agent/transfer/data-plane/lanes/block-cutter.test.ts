@@ -7,10 +7,13 @@ import * as fc from 'fast-check'
 import { Chunker } from '../../../../core/content/index.ts'
 import { fastDirectory, hash, randomBytes } from '../../store/testing/store-fixture.ts'
 import { CutOrder } from './cut-order.ts'
-import { leadBytes, type Block, type CutPlan } from './cut-plan.ts'
+import { leadBytes, type Block, type CutBlock, type CutPlan } from './cut-plan.ts'
 import { LifeSigns } from '../../../../system/threads/life-signs.ts'
 import { SharedEntries } from './shared-entries.ts'
-import type { BlockCutter } from './block-cutter.ts'
+import type { GuessedChunks } from '../../sources/ranges/guessed-chunks.ts'
+import { BlockCutter, type CutterTools } from './block-cutter.ts'
+import { GuessQueue } from './guess-queue.ts'
+import { RangeCutter } from './range-cutter.ts'
 import { LaneContent } from './thread/lane-content.ts'
 import { LaneFiles } from './thread/lane-files.ts'
 import { RunBuffers } from './thread/run-buffers.ts'
@@ -18,6 +21,13 @@ import { RunBuffers } from './thread/run-buffers.ts'
 const AVERAGE_BYTES = 256
 const BLOCK_BYTES = 5000
 const BYTES = Buffer.concat([randomBytes('first', 15_000), Buffer.alloc(6000), randomBytes('second', 15_000)])
+
+const chunker = new Chunker(AVERAGE_BYTES)
+const lengths = [...chunker.push(BYTES), ...chunker.finish()]
+const offsets = lengths.reduce((ends, length) => [...ends, ends.at(-1)! + length], [0])
+const hashes = Buffer.concat(lengths.map((_, chunk) => hash(BYTES.subarray(offsets[chunk], offsets[chunk + 1]))))
+const shape = fc.record({ bytes: fc.integer({ min: 700, max: BLOCK_BYTES }), isShort: fc.boolean() })
+const shapeLists = fc.array(shape, { minLength: 1, maxLength: 4 })
 
 function cutterOf(plan: CutPlan): { cutter: BlockCutter; content: LaneContent } {
   const tools = { files: new LaneFiles(new LifeSigns()), buffers: new RunBuffers() }
@@ -42,13 +52,6 @@ function blocksOf(path: string, plan: CutPlan, shapes: readonly { bytes: number;
 test('blocks of any length give the entries of the reference chunker, and each run lies whole in one lane', async (t) => {
   const path = join(fastDirectory(t), 'source')
   writeFileSync(path, BYTES)
-  const chunker = new Chunker(AVERAGE_BYTES)
-  const lengths = [...chunker.push(BYTES), ...chunker.finish()]
-  const offsets = lengths.reduce((ends, length) => [...ends, ends.at(-1)! + length], [0])
-  const hashes = Buffer.concat(lengths.map((_, chunk) => hash(BYTES.subarray(offsets[chunk], offsets[chunk + 1]))))
-  const shape = fc.record({ bytes: fc.integer({ min: 700, max: BLOCK_BYTES }), isShort: fc.boolean() })
-  const shapeLists = fc.array(shape, { minLength: 1, maxLength: 4 })
-
   const property = fc.property(shapeLists, fc.integer({ min: 1, max: 9 }), async (shapes, runChunks) => {
     const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, runChunks, blockBytes: BLOCK_BYTES, copy: undefined }
     const lanes = [cutterOf(plan), cutterOf(plan), cutterOf(plan)]
@@ -83,4 +86,54 @@ test('a file that has become shorter fails its block, and a stopped order ends t
   const alive = setInterval(() => undefined, 1000)
   order.stop()
   await assert.rejects(waiting, { code: 'cancelled' }).finally(() => clearInterval(alive))
+})
+
+/** The guesses for ranges of these lengths, which arrive in pieces. */
+function guessesOf(rangeSizes: readonly number[], pieceBytes: number): GuessedChunks[] {
+  const guesses: GuessedChunks[] = []
+  for (let position = 0, index = 0; position < BYTES.length; index++) {
+    const range = BYTES.subarray(position, position + rangeSizes[index % rangeSizes.length]!)
+    const cutter = new RangeCutter(position, AVERAGE_BYTES)
+    for (let at = 0; at < range.length; at += pieceBytes) {
+      cutter.push(range.subarray(at, at + pieceBytes))
+      guesses.push(...[cutter.take() ?? []].flat())
+    }
+    position += range.length
+  }
+  return guesses
+}
+
+/** Cuts a download in order, checks its entries, and returns how many of its bytes were read back. */
+async function cutDownload(guesses: GuessedChunks[], shapes: Parameters<typeof blocksOf>[2], runChunks: number): Promise<number> {
+  const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, runChunks, blockBytes: BLOCK_BYTES, copy: undefined }
+  let readBytes = 0
+  const read: CutterTools['read'] = ([range], buffer, skipBytes) => {
+    assert.ok(skipBytes >= 0 && skipBytes + buffer.length <= range!.bytes, 'a read within the ranges of its block')
+    readBytes += BYTES.copy(buffer, 0, range!.position + skipBytes)
+  }
+  const cutter = new BlockCutter(plan, { read, write: () => assert.fail('a write'), keep: (_first, _count, run) => run.release() })
+  const queue = new GuessQueue()
+  for (const guessed of guesses) queue.add(guessed)
+  const cuts: CutBlock[] = []
+  for (const block of blocksOf('data', plan, shapes))
+    cuts.push(await cutter.cut({ ...block, guesses: queue.forBlock(block.rangesFrom, block.offset, block.offset + block.bytes) }))
+  assert.deepEqual([cuts.flatMap((cut) => cut.lengths), Buffer.concat(cuts.map((cut) => cut.hashes))], [lengths, hashes])
+  return readBytes
+}
+
+test('a download whose ranges were cut while they arrived has the entries of the reference chunker, wherever they begin', async () => {
+  const rangeSizes = fc.array(fc.integer({ min: 100, max: 20_000 }), { minLength: 1, maxLength: 4 })
+  const [pieces, runs] = [fc.integer({ min: 30, max: 3000 }), fc.integer({ min: 1, max: 9 })]
+  const property = fc.property(rangeSizes, pieces, shapeLists, runs, async (sizes, pieceBytes, shapes, runChunks) => {
+    await cutDownload(guessesOf(sizes, pieceBytes), shapes, runChunks)
+  })
+  await fc.assert(property, { seed: 1, numRuns: 100 })
+})
+
+test('guessed chunks are not read back, and a range makes no guesses in a stretch of zeros', async () => {
+  const guesses = guessesOf([21_000], 1000)
+  const guessedBytes = guesses.reduce((sum, { position, end }) => sum + end - position, 0)
+  assert.ok(guessedBytes > 28_000 && guessedBytes <= 30_000, `${guessedBytes} bytes were guessed`)
+  const readBytes = await cutDownload(guesses, [{ bytes: BLOCK_BYTES, isShort: false }], 4)
+  assert.ok(readBytes < BYTES.length / 2, `${readBytes} bytes were read`)
 })

@@ -3,12 +3,15 @@
  * The runs stay in the memory that they were read into, and are sent from there.
  *
  * A run that ends in the next block is left to that block's thread, which reads its beginning again. So each run lies whole in one thread.
+ *
+ * A block of a download may come with guessed chunks (`range-cutter.ts`). Then only the bytes between the right guesses are read.
  */
 import { Chunker } from '../../../../core/content/chunker.ts'
 import { HASH_BYTES } from '../../../../core/content/primitives.ts'
 import { ScanAhead } from '../../../../core/content/scan-ahead.ts'
 import { scanArea, type ScanArea } from '../../../../core/content/scan-kernel.ts'
 import { fail } from '../../../../system/errors.ts'
+import type { GuessedChunks } from '../../sources/ranges/guessed-chunks.ts'
 import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 import { blake3 } from '../blake3.ts'
 import { Payload, Slab } from '../buffers/slabs.ts'
@@ -22,6 +25,11 @@ export interface CutterTools {
   write(file: WritableFile, bytes: Uint8Array, position: number): Promise<void> | void
   /** Takes over one use of a hashed run. */
   keep(firstChunk: number, count: number, run: Payload): void
+}
+
+interface Guess {
+  readonly length: number
+  readonly hash: Uint8Array
 }
 
 /** A block is scanned in pieces that fit the processor's cache. Shorter ones cost more in calls than they save. */
@@ -49,11 +57,12 @@ export class BlockCutter {
     const area = takeArea(lead + this.#plan.blockBytes)
     const memory = new Payload(area.bytes, new Slab(Buffer.from(area.bytes.buffer), () => free.push(new WeakRef(area))))
     try {
+      if (block.guesses !== undefined) return await this.#cutGuessed(block, byPosition(block.guesses), area)
       const bytes = area.bytes.subarray(lead, lead + block.bytes)
       const { ahead, readMs } = await this.#scan(block, bytes, area)
-      const before = await this.#order.turn(block.number)
-      if (before === undefined) throw fail('cancelled', { reason: 'the reading has ended' })
-      const lengths = this.#takeTurn(block, bytes, ahead, before)
+      const before = await this.#turnOf(block)
+      const chunker = new Chunker(this.#plan.averageBytes, ahead.scan, before)
+      const lengths = this.#passTurn(block, before, chunker.push(bytes), chunker)
       const start = lead - (block.offset - before.offset)
       if (lengths.length > 0) await this.#tools.read(block.ranges, area.bytes.subarray(start, lead), before.offset - block.rangesFrom)
       const { copy } = this.#plan
@@ -70,6 +79,46 @@ export class BlockCutter {
     } finally {
       memory.release()
     }
+  }
+
+  async #cutGuessed(block: Block, guesses: ReadonlyMap<number, Guess>, { bytes: memory, scan }: ScanArea): Promise<CutBlock> {
+    const { averageBytes } = this.#plan
+    const read = async (position: number, bytes: number): Promise<Uint8Array> => {
+      const buffer = memory.subarray(0, bytes)
+      await this.#tools.read(block.ranges, buffer, position - block.rangesFrom)
+      return buffer
+    }
+    const before = await this.#turnOf(block)
+    const ended: number[] = []
+    let chunker = new Chunker(averageBytes, scan, before)
+    for (let at = block.offset, end = at + block.bytes; at < end;) {
+      const start = at - chunker.pendingBytes
+      const { length = Infinity } = guesses.get(start) ?? {}
+      if (start + length <= end) {
+        ended.push(length)
+        at = start + length
+        chunker = new Chunker(averageBytes, scan)
+      } else {
+        const piece = await read(at, Math.min(averageBytes, end - at))
+        ended.push(...chunker.push(piece))
+        at += piece.length
+      }
+    }
+    const lengths = this.#passTurn(block, before, ended, chunker)
+    const hashes = new Uint8Array(lengths.length * HASH_BYTES)
+    let position = before.offset
+    for (const [index, length] of lengths.entries()) {
+      const guess = guesses.get(position)
+      hashes.set(guess?.length === length ? guess.hash : blake3(await read(position, length)), index * HASH_BYTES)
+      position += length
+    }
+    return { lengths, hashes, readMs: 0, isAside: false }
+  }
+
+  async #turnOf(block: Block): Promise<CutState> {
+    const before = await this.#order.turn(block.number)
+    if (before === undefined) throw fail('cancelled', { reason: 'the reading has ended' })
+    return before
   }
 
   async #writeAside(file: WritableFile, bytes: Uint8Array, position: number): Promise<boolean> {
@@ -94,10 +143,9 @@ export class BlockCutter {
     return { ahead, readMs }
   }
 
-  /** Cuts the block and passes the turn on. Returns the lengths of the chunks that this thread hashes. */
-  #takeTurn(block: Block, bytes: Uint8Array, ahead: ScanAhead, before: CutState): number[] {
-    const chunker = new Chunker(this.#plan.averageBytes, ahead.scan, before)
-    const lengths = [...before.lengths, ...chunker.push(bytes), ...(block.endsWith === 'byte' ? chunker.finish() : [])]
+  /** Passes the turn on, once `chunker` is at the block's end. Returns the lengths of the chunks that this thread hashes. */
+  #passTurn(block: Block, before: CutState, ended: readonly number[], chunker: Chunker): number[] {
+    const lengths = [...before.lengths, ...ended, ...(block.endsWith === 'byte' ? chunker.finish() : [])]
     const unfinished = block.endsWith === 'run' ? (before.firstChunk + lengths.length) % this.#plan.runChunks : 0
     const waiting = lengths.splice(Math.max(0, lengths.length - unfinished))
     this.#order.pass(block.number, {
@@ -124,6 +172,18 @@ export class BlockCutter {
     }
     return hashes
   }
+}
+
+function byPosition(guesses: readonly GuessedChunks[]): Map<number, Guess> {
+  const found = new Map<number, Guess>()
+  for (const { position, lengths, hashes } of guesses) {
+    let at = position
+    for (const [index, length] of lengths.entries()) {
+      found.set(at, { length, hash: hashes.subarray(index * HASH_BYTES, (index + 1) * HASH_BYTES) })
+      at += length
+    }
+  }
+  return found
 }
 
 function takeArea(bytes: number): ScanArea {

@@ -1,5 +1,6 @@
 /** The values that the data plane and the lanes exchange during an ingest. */
 import { MAX_CHUNK_FACTOR } from '../../../../core/content/chunk-size.ts'
+import type { GuessedChunks } from '../../sources/ranges/guessed-chunks.ts'
 import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 
 /** The facts that all blocks of a content share. */
@@ -28,6 +29,8 @@ export interface Block {
   readonly endsWith: 'run' | 'chunk' | 'byte'
   /** Set if the block's chunks are kept aside. A failure to write them is not an error. */
   readonly aside?: WritableFile
+  /** Set if most chunks of a download's block were guessed. Only the others are read then, and no run is kept or copied. */
+  readonly guesses?: readonly GuessedChunks[]
 }
 
 /** The entries of the chunks that a lane has hashed. */

@@ -10,6 +10,7 @@ import type { FileRange, WritableFile } from '../../store/disk/file-ranges.ts'
 import type { BlockCutter } from '../lanes/block-cutter.ts'
 import { ALWAYS_LANES_BYTES, MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
 import { CutOrder } from '../lanes/cut-order.ts'
+import type { GuessQueue } from '../lanes/guess-queue.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import { leadBytes, type Block, type CutBlock, type CutPlan } from '../lanes/cut-plan.ts'
 import { ownCutter, type ReadMemory } from '../lanes/own-cutter.ts'
@@ -26,6 +27,8 @@ export interface BlockInput {
   /** Whether lanes download the bytes, in which case they cut them too. `digest` is set only for a download. */
   readonly isDownload: boolean
   readonly digest: Digests | undefined
+  /** The chunks that the lanes of a download have guessed. */
+  readonly guesses?: GuessQueue
   readonly meter: SourceMeter
   /** Where a part of the content is read from. */
   readonly rangesOf: (offset: number, bytes: number) => FileRange[]
@@ -227,14 +230,15 @@ export class BlockIngest {
     const endsWith = isFlushed ? 'byte' : this.#isRunOpen ? 'run' : 'chunk'
     const rangesFrom = Math.max(0, offset - leadBytes(this.#plan))
     const ranges = rangesOf(rangesFrom, end - rangesFrom)
-    const block: Block = { number: this.#dealtBlocks++, offset, bytes: end - offset, ranges, rangesFrom, endsWith }
+    const guesses = this.#input.guesses?.forBlock(rangesFrom, offset, end)
+    const block: Block = { number: this.#dealtBlocks++, offset, bytes: end - offset, ranges, rangesFrom, endsWith, guesses }
     if (stream === undefined) meter.took(block.bytes, this.#starvedSince === undefined ? 0 : performance.now() - this.#starvedSince)
     this.#dealtBytes = end
     this.#starvedSince = undefined
     this.#onDealt?.()
 
     const { stored, readAhead } = this.#session
-    const isPaced = stored.placedAt !== undefined || (this.#input.isDownload && this.#session.isReadForPeers)
+    const isPaced = stored.placedAt !== undefined || (this.#input.isDownload && guesses === undefined && this.#session.isReadForPeers)
     if (isPaced) await meter.held(readAhead.turn(blockBytes), this.#threads)
     const aside = await stored.location.kept?.fileFor(rangesFrom, end, readAhead.isOn)
     if (abort.signal.aborted) return aside?.release()

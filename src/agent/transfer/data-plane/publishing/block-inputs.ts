@@ -12,6 +12,7 @@ import { placedBytes, placedRanges, type Placement } from '../../store/placed/pl
 import { checkChunks, chunksOf, inMemory, type ByteSource } from '../../store/verification.ts'
 import { SlabQueue } from '../buffers/slab-queue.ts'
 import { MIN_LANE_CONTENT_BYTES, type HeldLanes } from '../lanes/content-lanes.ts'
+import { GuessQueue } from '../lanes/guess-queue.ts'
 import { laneFailure } from '../lanes/lane-pool.ts'
 import type { Session } from '../sessions/session.ts'
 import { DigestCheck } from './digest-check.ts'
@@ -50,10 +51,13 @@ export function ingestDownload(reading: Reading, download: Download, author: Man
     const held = input.holdLanes()
     const { fd, path } = file!
     const rangesOf: BlockInput['rangesOf'] = (position, bytes) => [{ path, fd, position, bytes }]
-    const ingest = new BlockIngest({ ...input, isDownload: true, rangesOf, copy: undefined }, author, session)
+    const guesses = new GuessQueue()
+    const guessing = { averageBytes: author.manifest.averageBytes, onGuessed: guesses.add.bind(guesses) }
+    const ingest = new BlockIngest({ ...input, isDownload: true, guesses, rangesOf, copy: undefined }, author, session)
     await Promise.all(held.lanes.map(({ remote }) => remote.call('loadRanges')))
     const readers = held.lanes.map((lane) => lane.part('ranges'))
-    const downloaded = download({ fd, path, readers, onPrefix: (bytes) => ingest.readable(bytes), signal: input.abort.signal }).then(
+    const onPrefix = (bytes: number): void => ingest.readable(bytes)
+    const downloaded = download({ fd, path, readers, onPrefix, guessing, signal: input.abort.signal }).then(
       () => ingest.readable(input.totalBytes),
       (error: unknown) => input.abort.abort(laneFailure(error)),
     )

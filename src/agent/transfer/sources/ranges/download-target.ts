@@ -1,5 +1,6 @@
 /** The contract between a source that is read in ranges and the ingest, which follows the file that the ranges are written to. */
 import type { Remote } from '../../../../system/threads/thread-port.ts'
+import type { GuessedChunks } from './guessed-chunks.ts'
 import type { RangeReader } from './range-reader.ts'
 
 export interface DownloadTarget {
@@ -11,6 +12,8 @@ export interface DownloadTarget {
   readonly readers: readonly Remote<RangeReader>[]
   /** All bytes before this offset are in the file, and final. */
   readonly onPrefix: (bytes: number) => void
+  /** Set if long ranges are to be cut while they arrive. `onGuessed` hears of chunks before `onPrefix` passes them. */
+  readonly guessing?: { readonly averageBytes: number; readonly onGuessed: (guessed: GuessedChunks) => void }
   readonly signal: AbortSignal
 }
 

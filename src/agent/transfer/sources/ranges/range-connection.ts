@@ -46,7 +46,7 @@ export class RangeConnection {
   #running: Running | undefined
   #heardAt = 0
   #handedAt = 0
-  #resuming: NodeJS.Timeout | undefined
+  #resuming: Disposable | undefined
 
   private constructor(socket: Socket, proxy: Proxy | undefined) {
     this.proxy = proxy
@@ -166,14 +166,15 @@ export class RangeConnection {
       return true
     }
     const aheadMs = body.begunAt + (1000 * comeBytes) / bytesPerSec - this.#heardAt
-    if (aheadMs < 1 || this.#resuming !== undefined) return true
+    if (this.#resuming !== undefined || (aheadMs < 1 && !isFull)) return true
     this.#socket.pause()
-    this.#resuming = setTimeout(() => this.#resume(), aheadMs)
+    // A quick source would fill the buffer 32 times in one turn of the event loop, while the lane's other work waits.
+    this.#resuming = aheadMs < 1 ? setImmediate(() => this.#resume()) : setTimeout(() => this.#resume(), aheadMs)
     return false
   }
 
   #resume(): void {
-    clearTimeout(this.#resuming)
+    this.#resuming?.[Symbol.dispose]()
     this.#resuming = undefined
     this.#heardAt = performance.now()
     this.#socket.resume()

@@ -13,6 +13,7 @@ import { TransientError } from '../network-failure.ts'
 import { Retries, type RetrySettings } from '../retry-pause.ts'
 import type { DownloadPlan, Gap, RemoteObject } from './download-plan.ts'
 import type { DownloadTarget } from './download-target.ts'
+import type { GuessedChunks } from './guessed-chunks.ts'
 import { RangeControl } from './range-control.ts'
 import type { RangeResult, RangeSettings } from './range-reader.ts'
 import { isInFile, writeInto } from './target-file.ts'
@@ -44,6 +45,8 @@ interface Range extends Gap {
 
 /** The running ranges are looked at this often, even if none reports. */
 const LOOK_MS = 250
+/** The first few guesses of a range are wrong, so a range is cut while it arrives only if it has this many chunks. */
+const MIN_GUESSED_CHUNKS = 24
 
 /** Carries out a plan. Errors: source-…, no-space, data-dir-unusable, cancelled, and those of the plan and of a lane that dies. */
 export function downloadInRanges(plan: DownloadPlan, options: DownloadOptions, target: DownloadTarget): Promise<void> {
@@ -190,7 +193,8 @@ class RangeDownload {
       bytes: 0,
     }
     this.#running.add(range)
-    const { fd, path, readers } = this.#target
+    const { fd, path, readers, guessing } = this.#target
+    const averageBytes = guessing?.averageBytes ?? Infinity
     const request = {
       headers: object.headers,
       movedTo: this.#movedTo.get(object),
@@ -200,12 +204,13 @@ class RangeDownload {
       fd,
       path,
       position,
+      averageChunkBytes: end - position >= MIN_GUESSED_CHUNKS * averageBytes ? averageBytes : undefined,
       bytesPerSec: this.#options.limit.bytesPerSec / connections,
       settings: this.#options.settings,
     }
     const unlisten = onAbort(this.#failed.signal, () => range.abort.abort())
     const read = (url: string): Promise<RangeResult> =>
-      readers[range.lane]!.call('read', { ...request, url }, (written) => this.#progressed(range, written), range.abort.signal)
+      readers[range.lane]!.call('read', { ...request, url }, (...progress) => this.#progressed(range, ...progress), range.abort.signal)
     read(object.url())
       .then(async (result) => {
         const url = result.kind === 'unusable' && result.bytes === 0 ? await object.renewUrl?.() : undefined
@@ -228,8 +233,9 @@ class RangeDownload {
     return loads.indexOf(Math.min(...loads))
   }
 
-  #progressed(range: Range, writtenBytes: number): void {
+  #progressed(range: Range, writtenBytes: number, guessed?: GuessedChunks): void {
     const { limit, onReceived } = this.#options
+    if (guessed !== undefined) this.#target.guessing?.onGuessed(guessed)
     const bytes = writtenBytes - range.bytes
     range.bytes = writtenBytes
     if (bytes === 0) return
@@ -251,7 +257,7 @@ class RangeDownload {
 
   #ended(range: Range, result: RangeResult): void {
     const { object, position, end, lane, begunAt } = range
-    this.#progressed(range, result.bytes)
+    this.#progressed(range, result.bytes, result.guessed)
     this.#running.delete(range)
     this.#queue({ object, position: position + result.bytes, end })
     this.#advance()

@@ -14,6 +14,7 @@ import { isPassing, TransientError } from '../network-failure.ts'
 import type { ProxySettings } from '../proxies/proxy.ts'
 import { retryAfter } from '../retry-pause.ts'
 import type { AnswerHead } from './answer-head.ts'
+import type { ChunkGuesser, GuessedChunks } from './guessed-chunks.ts'
 import { RangeConnection } from './range-connection.ts'
 import { bodyBytesOf, rangeHeaders, type RangeVersion } from './range-version.ts'
 
@@ -43,6 +44,8 @@ export interface RangeRequest {
   readonly fd: number
   readonly path: string
   readonly position: number
+  /** The content's average length of a chunk, if the range's chunks are to be guessed. */
+  readonly averageChunkBytes?: number
   /** Infinity for no limit. */
   readonly bytesPerSec: number
   readonly settings: RangeSettings
@@ -57,8 +60,11 @@ type RangeEnd =
   | { readonly kind: 'unusable' }
   | { readonly kind: 'aborted' }
 
-/** `bytes` of the range are in the file, however it has ended. */
-export type RangeResult = RangeEnd & { readonly bytes: number }
+/** `bytes` of the range are in the file, however it has ended. `guessed` has the chunks since the last progress. */
+export type RangeResult = RangeEnd & { readonly bytes: number; readonly guessed?: GuessedChunks }
+
+/** Hears how many bytes of a range are in the file, and of the chunks that have been guessed since the last call. */
+export type RangeProgress = (bytes: number, guessed?: GuessedChunks) => void
 
 const REPORT_BYTES = 4 * 1024 * 1024
 const REPORT_MS = 50
@@ -68,23 +74,27 @@ const UNUSED_MS = 1000
 /** Writes bytes into a hole of a file, at once. Errors: those of the disk. */
 export type WriteRange = (file: Pick<RangeRequest, 'fd' | 'path'>, bytes: Uint8Array, position: number) => void
 
+/** Makes the guesser for a range that begins at a position of the content. */
+export type BeginGuessing = (position: number, averageChunkBytes: number) => ChunkGuesser
+
 export class RangeReader {
   readonly #write: WriteRange
+  readonly #beginGuessing: BeginGuessing | undefined
   readonly #pool = new ConnectionPool()
   readonly #closed = new AbortController()
 
-  constructor(write: WriteRange) {
+  constructor(write: WriteRange, beginGuessing?: BeginGuessing) {
     this.#write = write
+    this.#beginGuessing = beginGuessing
     // Each running range listens to this signal. Their number is limited elsewhere, so Node's limit on listeners is lifted.
     setMaxListeners(0, this.#closed.signal)
   }
 
-  /**
-   * Reads one range. `onProgress` gets the number of its bytes that are in the file. Nothing is written once it has settled.
-   * Rejects only with the error of the write.
-   */
-  read(request: RangeRequest, onProgress: (bytes: number) => void, signal: AbortSignal): Promise<RangeResult> {
-    return new RangeAttempt(request, this.#pool, this.#write, onProgress).run(signal, this.#closed.signal)
+  /** Reads one range. Nothing is written once it has settled. Rejects only with the error of the write. */
+  read(request: RangeRequest, onProgress: RangeProgress, signal: AbortSignal): Promise<RangeResult> {
+    const { position, averageChunkBytes } = request
+    const guesser = averageChunkBytes === undefined ? undefined : this.#beginGuessing?.(position, averageChunkBytes)
+    return new RangeAttempt(request, this.#pool, this.#write, guesser, onProgress).run(signal, this.#closed.signal)
   }
 
   /** Ends all connections. Running ranges end as `aborted`. */
@@ -124,7 +134,8 @@ class RangeAttempt {
   readonly #request: RangeRequest
   readonly #pool: ConnectionPool
   readonly #writeRange: WriteRange
-  readonly #onProgress: (bytes: number) => void
+  readonly #guesser: ChunkGuesser | undefined
+  readonly #onProgress: RangeProgress
   readonly #abort = new AbortController()
   readonly #begunAt = performance.now()
   #bytes = 0
@@ -133,10 +144,17 @@ class RangeAttempt {
   #answerMs: number | undefined
   #diskError: Error | undefined
 
-  constructor(request: RangeRequest, pool: ConnectionPool, write: WriteRange, onProgress: (bytes: number) => void) {
+  constructor(
+    request: RangeRequest,
+    pool: ConnectionPool,
+    write: WriteRange,
+    guesser: ChunkGuesser | undefined,
+    onProgress: RangeProgress,
+  ) {
     this.#request = request
     this.#pool = pool
     this.#writeRange = write
+    this.#guesser = guesser
     this.#onProgress = onProgress
   }
 
@@ -148,7 +166,7 @@ class RangeAttempt {
     if (end.kind === 'unusable' && movedTo !== undefined && this.#bytes === 0) end = await this.#endFrom(undefined)
     for (const unlisten of unlistens) unlisten()
     if (this.#diskError !== undefined) throw this.#diskError
-    return { ...end, bytes: this.#bytes }
+    return { ...end, bytes: this.#bytes, guessed: this.#guesser?.take() }
   }
 
   async #endFrom(movedTo: string | undefined): Promise<RangeEnd> {
@@ -215,11 +233,12 @@ class RangeAttempt {
     } catch (error) {
       throw (this.#diskError = asPolycastError(error))
     }
+    this.#guesser?.push(bytes)
     const now = performance.now()
     this.#bytes += bytes.length
     if (this.#bytes - this.#reported.bytes < REPORT_BYTES && now - this.#reported.at < REPORT_MS) return
     this.#reported = { bytes: this.#bytes, at: now }
-    this.#onProgress(this.#bytes)
+    this.#onProgress(this.#bytes, this.#guesser?.take())
   }
 }
 

@@ -16,6 +16,7 @@ import type { TreeReader } from '../../publishing/tree-reader.ts'
 import type { BlockCutter } from '../block-cutter.ts'
 import type { Block, CutBlock, CutPlan } from '../cut-plan.ts'
 import type { LifeSigns } from '../../../../../system/threads/life-signs.ts'
+import { RangeCutter } from '../range-cutter.ts'
 import { SharedEntries } from '../shared-entries.ts'
 import { LaneContent, type LaneRole, type LaneTools } from './lane-content.ts'
 import { LaneFiles } from './lane-files.ts'
@@ -142,8 +143,9 @@ export class Lane {
   /** Loads the client for HTTP, which most lanes never need. */
   async loadRanges(): Promise<void> {
     const { RangeReader } = await import('../../../sources/ranges/range-reader.ts')
-    this.ranges ??= new RangeReader(({ fd, path }, bytes, position) =>
-      this.#tools.files.write({ fd, path, hasHoles: true }, bytes, position),
+    this.ranges ??= new RangeReader(
+      ({ fd, path }, bytes, position) => this.#tools.files.write({ fd, path, hasHoles: true }, bytes, position),
+      (position, averageBytes) => new RangeCutter(position, averageBytes),
     )
   }
 }
