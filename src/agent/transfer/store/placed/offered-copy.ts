@@ -1,5 +1,5 @@
 /**
- * Hands the store's copy of a file over to a program of the agent's own user, such as `polycast get -o`, so that its bytes are written once.
+ * Hands the store's copy of a file over to a program of the agent's own user, such as `get -o`, so that its bytes are written once.
  *
  * The store only gives its data file a second name in its own directory. The program renames that to the destination with its own rights.
  * Meanwhile the data file is a hard link like any other: reads are verified, and a copy replaces it before a write. So a program or an
