@@ -9,6 +9,7 @@ import { averageChunkBytes, buildSealed, Chunker, toHex } from '../../../../core
 import { fail } from '../../../../system/errors.ts'
 import { until } from '../../../../system/testing/test-time.ts'
 import { useBundledThreads } from '../../../../system/threads/testing/bundled-threads.ts'
+import { serve, UnrulyServer } from '../../sources/testing/unruly-server.ts'
 import { fastDirectory } from '../../store/testing/store-fixture.ts'
 import { blake3 } from '../blake3.ts'
 import type { WorkerOptions } from '../data-plane-protocol.ts'
@@ -30,6 +31,7 @@ import { ContentLanes, MIN_LANE_CONTENT_BYTES } from './content-lanes.ts'
 import { descriptors } from '../../../../system/sockets/descriptors.ts'
 import { LifeSigns } from '../../../../system/threads/life-signs.ts'
 import { BROKEN_MS, type LaneBundle } from './lane-bundle.ts'
+import { GuessQueue } from './guess-queue.ts'
 import { LanePool } from './lane-pool.ts'
 import { NodeLanes } from './node-lanes.ts'
 import { OutgoingBundle } from './outgoing-bundle.ts'
@@ -115,6 +117,16 @@ function sessionOf({ node }: TestNode, { swarmId }: Ticket): Session {
   return node.sessions.get(swarmId)!
 }
 
+function referenceId(bytes: Buffer): string {
+  const averageBytes = averageChunkBytes(bytes.length)
+  const chunker = new Chunker(averageBytes)
+  const lengths = [...chunker.push(bytes), ...chunker.finish()]
+  let at = 0
+  const hashes = Buffer.concat(lengths.map((length) => blake3(bytes.subarray(at, (at += length)))))
+  const sealed = buildSealed({ lengths, hashes }, { averageBytes, mediaType: 'application/octet-stream', treeBytes: 0, hash: blake3 })
+  return toHex(sealed.contentId()!)
+}
+
 function bundlesOf(session: Session): number {
   return session.host.lanes.bundles.size
 }
@@ -125,14 +137,7 @@ test("a large file gets the reference's chunks, travels in lanes, and leaves no 
   assert.equal(origin.node.stats()['swarm.lanes'], 0)
   const { ticket } = await bed.publish(origin)
   const { contentId, receivedBytes } = await fetch(receiver, ticket)
-
-  const averageBytes = averageChunkBytes(BYTES.length)
-  const chunker = new Chunker(averageBytes)
-  const lengths = [...chunker.push(BYTES), ...chunker.finish()]
-  let at = 0
-  const hashes = Buffer.concat(lengths.map((length) => blake3(BYTES.subarray(at, (at += length)))))
-  const expected = buildSealed({ lengths, hashes }, { averageBytes, mediaType: 'application/octet-stream', treeBytes: 0, hash: blake3 })
-  assert.deepEqual([contentId, receivedBytes], [toHex(expected.contentId()!), BYTES.length])
+  assert.deepEqual([contentId, receivedBytes], [referenceId(BYTES), BYTES.length])
   await bed.requireCopy(receiver, ticket)
   assert.ok(bed.laneBytes.get('origin to receiver')! > BYTES.length / 2)
   assert.deepEqual([origin.node.stats()['swarm.lanes'], receiver.node.stats()['swarm.lanes']], [3, 2])
@@ -148,6 +153,19 @@ test("a large file gets the reference's chunks, travels in lanes, and leaves no 
   assert.deepEqual([working(sent), working(received), sent!.lanes!.threads, sent!.lanes!.obstacles], [3, 2, 3, []])
   // A packet on loopback has less than 64 KiB, and the link's own connection has carried less than half.
   assert.ok(sent!.links[0]!.tcp!.packets > (0.75 * BYTES.length) / 65_536, JSON.stringify(sent))
+})
+
+test("a download is cut while its ranges arrive, and gets the reference's chunks", { skip }, async (t) => {
+  const bed = new Bed(t, SHORT_BYTES)
+  const server = await UnrulyServer.start()
+  t.after(() => server.close())
+  server.on('/large', serve({ bytes: SHORT_BYTES, etag: '"1"', writeBytes: 2 ** 20, headers: { 'accept-ranges': 'bytes' } }))
+  const forBlock = t.mock.method(GuessQueue.prototype, 'forBlock')
+  const [origin, receiver] = await Promise.all([bed.node('origin'), bed.node('receiver')])
+  const { ticket } = await bed.publish(origin, { url: server.url('/large').href })
+  assert.equal((await fetch(receiver, ticket)).contentId, referenceId(SHORT_BYTES))
+  await bed.requireCopy(receiver, ticket)
+  assert.ok(forBlock.mock.calls.some(({ result }) => result !== undefined))
 })
 
 test(variation('nodes that are short of cores start no lanes, and the sender does not read its file twice'), async (t) => {

@@ -6,16 +6,21 @@
  * block cutter uses a guessed chunk only if it begins at a true boundary, so a wrong guess costs time and nothing else.
  */
 import { MAX_CHUNK_FACTOR } from '../../../../core/content/chunk-size.ts'
-import { Chunker, type Scan } from '../../../../core/content/chunker.ts'
+import { Chunker } from '../../../../core/content/chunker.ts'
 import { HASH_BYTES } from '../../../../core/content/primitives.ts'
-import { scanArea } from '../../../../core/content/scan-kernel.ts'
+import { scanArea, type ScanArea } from '../../../../core/content/scan-kernel.ts'
 import { Blake3Hasher } from '../../../../system/native/blake-hash.ts'
 import type { ChunkGuesser, GuessedChunks } from '../../sources/ranges/guessed-chunks.ts'
 import { blake3 } from '../blake3.ts'
 
-let scan: Scan | undefined
+/** The scan reads only its own memory. Bytes are copied there in pieces that stay in the processor's cache. */
+const PIECE_BYTES = 128 * 1024
+
+/** All cutters of this thread share it. */
+let area: ScanArea | undefined
 
 export class RangeCutter implements ChunkGuesser {
+  readonly #area: ScanArea = (area ??= scanArea(PIECE_BYTES))
   readonly #chunker: Chunker
   readonly #maxChunkBytes: number
   /** The chunks that have not been taken yet, and where they begin. */
@@ -27,7 +32,7 @@ export class RangeCutter implements ChunkGuesser {
   #hasGivenUp = false
 
   constructor(position: number, averageBytes: number) {
-    this.#chunker = new Chunker(averageBytes, (scan ??= scanArea(0).scan))
+    this.#chunker = new Chunker(averageBytes, this.#area.scan)
     this.#maxChunkBytes = MAX_CHUNK_FACTOR * averageBytes
     this.#position = position
   }
@@ -35,7 +40,7 @@ export class RangeCutter implements ChunkGuesser {
   push(bytes: Uint8Array): void {
     if (this.#hasGivenUp) return
     let at = -this.#chunker.pendingBytes
-    for (const length of this.#chunker.push(bytes)) {
+    for (const length of this.#cut(bytes)) {
       // Bytes without any boundary, such as the zeros of a disk image, are cut at the maximum length. There the guesses never become right.
       if ((this.#hasGivenUp = length === this.#maxChunkBytes)) return
       const end = bytes.subarray(Math.max(0, at), (at += length))
@@ -55,5 +60,15 @@ export class RangeCutter implements ChunkGuesser {
     this.#lengths = []
     this.#hashes = []
     return { position, end: this.#position, lengths, hashes }
+  }
+
+  #cut(bytes: Uint8Array): number[] {
+    const lengths: number[] = []
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      const piece = bytes.subarray(at, at + PIECE_BYTES)
+      this.#area.bytes.set(piece)
+      lengths.push(...this.#chunker.push(this.#area.bytes.subarray(0, piece.length)))
+    }
+    return lengths
   }
 }

@@ -8,6 +8,7 @@ import { Connections, MAX_HEAD_BYTES, requestHead, type ConnectionOptions } from
 import { toldFailure, TransientError } from '../network-failure.ts'
 import type { Proxy } from '../proxies/proxy.ts'
 import { parseHead, type AnswerHead } from './answer-head.ts'
+import { inOwnTurn } from './read-turns.ts'
 
 /** One request, and the receiver of its answer. */
 export interface Exchange {
@@ -168,8 +169,7 @@ export class RangeConnection {
     const aheadMs = body.begunAt + (1000 * comeBytes) / bytesPerSec - this.#heardAt
     if (this.#resuming !== undefined || (aheadMs < 1 && !isFull)) return true
     this.#socket.pause()
-    // A quick source would fill the buffer 32 times in one turn of the event loop, while the lane's other work waits.
-    this.#resuming = aheadMs < 1 ? setImmediate(() => this.#resume()) : setTimeout(() => this.#resume(), aheadMs)
+    this.#resuming = aheadMs < 1 ? inOwnTurn(() => this.#resume()) : setTimeout(() => this.#resume(), aheadMs)
     return false
   }
 
