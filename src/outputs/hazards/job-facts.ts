@@ -38,7 +38,10 @@ export async function factsOf(job: Job, plan: Plan): Promise<PlanFacts> {
         if (step.action !== 'keep' && step.entry.kind === kind && step.found !== undefined) yield step
     },
     isFound: (index) => entries.isUnchanged(index) || old?.looks.isFile(index) === true || (found ??= findAll()).has(index),
-    isRecorded: (index) => entries.isUnchanged(index) || old?.rightsAt(index) !== undefined || isOfSource(before, entries.pathAt(index)),
+    isRecorded: (index) =>
+      entries.isUnchanged(index) ||
+      old?.rightsAt(index) !== undefined ||
+      (before !== undefined && isOfSource(before, entries.pathAt(index))),
   }
 }
 

@@ -55,7 +55,10 @@ export function isSameSource({ placing: { sourceId }, before }: Pick<PlanFacts, 
 
 /** Whether a whole source, given by its index, keeps more of the delivered files than it removes. */
 export function continuesDelivery(facts: PlanFacts, source: number): boolean {
-  return countTelling(facts, source).kept > facts.removed.below(facts.entries.pathAt(source)).count
+  let needed = facts.removed.below(facts.entries.pathAt(source)).count + 1
+  for (const index of filesOf(facts.entries, source))
+    if (facts.isRecorded(index) && isTelling(facts.entries, index) && --needed === 0) return true
+  return false
 }
 
 /** Marks the excluded files of another source. They stay in a list that has the order's source, which must not take them for its own. */
@@ -122,8 +125,12 @@ function followsSiblings(facts: PlanFacts, source: number, removed: number): boo
 
 /** Counts the files of a source whose names tell a project, and those of them that were delivered before. */
 function countTelling(facts: Pick<PlanFacts, 'entries' | 'isRecorded'>, source: number): { all: number; kept: number } {
-  const telling = [...filesOf(facts.entries, source)].filter((index) => !COMMON_NAME.test(basename(facts.entries.pathAt(index))))
+  const telling = [...filesOf(facts.entries, source)].filter((index) => isTelling(facts.entries, index))
   return { all: telling.length, kept: telling.filter((index) => facts.isRecorded(index)).length }
+}
+
+function isTelling(entries: PlanFacts['entries'], index: number): boolean {
+  return !COMMON_NAME.test(basename(entries.pathAt(index)))
 }
 
 function listedIn({ before, entries }: Lineage): Pick<PlanFacts, 'entries' | 'isRecorded'> {
