@@ -26,5 +26,10 @@ export function isLockName(name: string): boolean {
  * attributes. `index` is that of the file in `Entries`. A job that looks for `*.csv` does not find it.
  */
 export function partPath(path: string, index: number): string {
-  return `${path.slice(0, path.lastIndexOf('/') + 1)}.polycast-part-${index}`
+  return `${path.slice(0, path.lastIndexOf('/') + 1)}${partName(index)}`
+}
+
+/** The last name of `partPath`. */
+export function partName(index: number): string {
+  return `.polycast-part-${index}`
 }

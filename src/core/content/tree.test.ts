@@ -267,3 +267,11 @@ test('a tree knows the bytes, the end and the index of each entry, in whatever o
     [undefined, undefined, undefined, undefined],
   )
 })
+
+test('the names of consecutive entries are their last ones, with bytes that are not UTF-8 and in long paths', () => {
+  const long = 'd'.repeat(200)
+  const entries = [file('a'), directory(long), file(`${long}/caf\udce9`), symlink(`${long}/größe`, 'x/y'), file('\udcc3')]
+  const tree = Tree.read(encodeTree(entries))
+  assert.ok(tree instanceof Tree)
+  assert.deepEqual([tree.namesAt(0, 1), tree.namesAt(2, 4), tree.namesAt(1, 5)], ['a', 'caf\udce9/größe', `${long}/caf\udce9/größe/\udcc3`])
+})

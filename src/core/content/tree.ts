@@ -116,6 +116,20 @@ export class Tree {
     return pathFromBytes(pathOf(this.bytes, this.#columns.starts[index]!))
   }
 
+  /** The last names of consecutive entries, joined by slashes. That is much quicker than `pathAt` for each. */
+  namesAt(first: number, end: number): string {
+    const { bytes } = this
+    const { starts } = this.#columns
+    const joined = new Uint8Array((starts[end] ?? bytes.length) - starts[first]!)
+    let length = 0
+    for (let index = first; index < end; index++) {
+      const path = pathOf(bytes, starts[index]!)
+      for (let at = lastSlashOf(path) + 1; at < path.length; at++) joined[length++] = path[at]!
+      joined[length++] = SLASH
+    }
+    return pathFromBytes(joined.subarray(0, length - 1))
+  }
+
   /** Compares an entry's path without decoding it, as long as that is ASCII. */
   hasPath(index: number, path: string): boolean {
     const bytes = pathOf(this.bytes, this.#columns.starts[index]!)

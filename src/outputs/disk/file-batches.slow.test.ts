@@ -71,7 +71,7 @@ test('replaced files keep their rights, and a sync comes before the first rename
   fs.chmodSync(join(bed.site, 'd1/1'), 0o600)
   const { files } = await bed.deliver(many('v2'))
   assert.deepEqual([bed.texts(many('v2')), files.written, fs.statSync(join(bed.site, 'd1/1')).mode & 0o777], [many('v2'), COUNT, 0o600])
-  assert.deepEqual([...new Set(bed.calls)], ['look', 'inspect', 'create', 'sync', 'lookIn', 'rename'])
+  assert.deepEqual([...new Set(bed.calls)], ['look', 'inspect', 'create', 'sync', 'lookAlong', 'rename'])
   assert.equal((await bed.deliver(many('v2'))).source.readBytesCount, 0)
 })
 
@@ -100,7 +100,7 @@ test('when a file changes in each of many folders, one batch of each kind is eno
   await bed.deliver(version('v1'))
   const { files } = await bed.deliver(version('v2'))
   assert.deepEqual([bed.texts(version('')), files.written, files.unchanged], [version('v2'), COUNT, COUNT])
-  assert.equal(bed.calls.join(), 'look,look,inspect,mayChange,inheritances,create,sync,lookIn,rename,sync')
+  assert.equal(bed.calls.join(), 'look,look,inspect,mayChange,inheritances,create,sync,lookAlong,rename,sync')
 })
 
 test(
@@ -156,4 +156,38 @@ test('when the disk is full, the error names the file and the old version stays'
     (error) => errnoName(error) === 'ENOSPC' && /\/site\/d\d\/\d+$/.test((error as OutputFailure).path!),
   )
   assert.deepEqual([bed.texts(many('v1')), fs.readdirSync(join(bed.site, 'd0')).length], [many('v1'), COUNT / 3])
+})
+
+/** Long rows of files that folders, links and empty folders interrupt, with a name that is not UTF-8. */
+function mixedTree(): { texts: Record<string, string>; all: Files } {
+  const paths = Array.from({ length: COUNT }, (_, index) => ['a/', 'a/', 'a/5/', 'a/5/deep/er/', ''][index % 5]! + `${index}f`)
+  const texts = Object.fromEntries(paths.map((path) => [path, path]))
+  return { texts, all: { ...texts, 'a/3': { directory: 0o755 }, 'a/7': { target: '5' }, 'a/caf\udce9': 'latin' } }
+}
+
+test('in a new directory every file gets its own name, whatever lies between it and its siblings', async (context) => {
+  const bed = makeBed(context)
+  const { texts, all } = mixedTree()
+  await bed.deliver(all)
+  assert.deepEqual(bed.texts(texts), texts)
+  assert.equal(fs.readFileSync(Buffer.from(`${bed.site}/a/caf\xe9`, 'latin1'), 'utf8'), 'latin')
+  assert.equal((await bed.deliver(all)).source.readBytesCount, 0, 'the record has the stamps that the files have under their names')
+})
+
+test('when a staged file deep in a new directory is removed or edited before a batch, the directory is staged again', async (context) => {
+  const { texts, all } = mixedTree()
+  const disturbances = { removed: fs.rmSync, edited: (path: string) => fs.appendFileSync(path, '!') }
+  for (const batch of ['name', 'lookAlong'])
+    for (const [what, disturb] of Object.entries(disturbances)) {
+      const bed = makeBed(context)
+      bed.before = (name) => {
+        if (name !== batch) return
+        bed.before = () => undefined
+        const stage = fs.readdirSync(bed.root).find((one) => /^\.polycast-[0-9a-f]{8}$/.test(one))!
+        const folder = join(bed.root, stage, 'site/a/5/deep/er')
+        disturb(join(folder, fs.readdirSync(folder).toSorted().at(-2)!))
+      }
+      await bed.deliver(all)
+      assert.deepEqual([bed.texts(texts), bed.calls.filter((name) => name === 'name').length], [texts, 2], `${what} before ${batch}`)
+    }
 })

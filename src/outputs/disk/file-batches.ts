@@ -10,17 +10,30 @@ import { crc32 } from 'node:zlib'
 import type { Base } from '../../system/files/directory.ts'
 import { syncDisk } from '../../system/files/disk-sync.ts'
 import { withoutZeros } from '../../system/files/holes.ts'
-import { HomeCursor } from './home-cursor.ts'
+import { below, HomeCursor } from './home-cursor.ts'
 import { inheritanceOf } from './inheritance.ts'
 import type { Stamp } from '../../system/files/look.ts'
 import { Looks } from './looks.ts'
-import { nativePath, type NativePath } from '../../system/files/native-path.ts'
+import { nativePath } from '../../system/files/native-path.ts'
 import { createEntry, finishEntry, openDirectory, type NewEntry } from './new-entry.ts'
 import type { Paths } from './path-column.ts'
 import { STICKY } from './permissions.ts'
+import { partName } from '../stage-name.ts'
 import type { Rights } from './rights.ts'
 import { cloneInto } from '../../system/files/shared-blocks.ts'
-import { fsCall, runInPool, runNow, statusIfThere, statusOf, type Series } from '../../system/mounts/call-series.ts'
+import { quickestCalls } from '../../system/files/relative-calls.ts'
+import {
+  fsCall,
+  makeDirectory,
+  renameIfFree,
+  runInPool,
+  runNow,
+  statusIfThere,
+  statusIn,
+  statusOf,
+  type Series,
+  type Status,
+} from '../../system/mounts/call-series.ts'
 
 const { O_RDONLY, O_RDWR, O_NOFOLLOW, O_NONBLOCK, W_OK, X_OK } = fs.constants
 
@@ -32,6 +45,14 @@ const MAX_LOOKED_PATHS = 2048
 export interface AtHome {
   readonly home: string
   readonly path: string
+}
+
+/** Entries of one directory, which is below `home`. */
+export interface Siblings {
+  readonly home: string
+  readonly directory: string
+  /** Joined by slashes. */
+  readonly names: string
 }
 
 /** The place of a file's bytes in the batch's buffer. */
@@ -81,12 +102,14 @@ export const runBatchHere: RunBatch = async (name, ...args) => Reflect.apply(her
 /** These batches make all their calls through a `Series`, as long as they create no files. */
 const POOLED: ReadonlySet<keyof FileBatches> = new Set([
   'lookIn',
+  'lookAlong',
   'mayChange',
   'unlink',
   'makeStages',
   'removeStages',
   'create',
   'finishDirectories',
+  'name',
   'rename',
 ])
 
@@ -140,7 +163,7 @@ export class FileBatches {
     let closed = lastClosed
     for (const [row, path] of paths.entries()) {
       const isClosed = path[closed.length] === '/' && path.startsWith(closed)
-      const stats = !isClosed && this.#watched(shown, () => statusOrFalse(nativePath(prefix + path)))
+      const stats = !isClosed && this.#watched(shown, () => statusOrFalse(prefix, path))
       looks.set(row, stats)
       if (!isClosed && !looks.isDirectory(row)) closed = path
     }
@@ -174,6 +197,17 @@ export class FileBatches {
       looks.set(row, at === undefined ? false : yield* orElse(statusIfThere(at), false))
     }
     return this.#each(base, entries, work, () => looks.rows(0, entries.length))
+  }
+
+  /** `lookIn` for many entries of few directories. It returns a row for each name. */
+  lookAlong(base: Base, all: readonly Siblings[]): Int32Array {
+    const looks = new Looks()
+    let row = 0
+    function* work({ home, directory, names }: Siblings, _: number, homes: HomeCursor): Series {
+      const prefix = yield* orElse(homes.prefixOf(below(home, directory)), undefined)
+      for (const name of names.split('/')) looks.set(row++, prefix === undefined ? false : yield* orElse(statusIn(prefix, name), false))
+    }
+    return this.#each(base, all, work, () => looks.rows(0, row))
   }
 
   /** For each file: its checksum if it has the bytes in the buffer, and otherwise `REPLACEABLE` or `IN_DOUBT`. */
@@ -221,7 +255,7 @@ export class FileBatches {
   /** Makes private directories. */
   makeStages(base: Base, entries: readonly AtHome[]): Done {
     return this.#each(base, entries, function* ({ home, path }, _, homes) {
-      yield* fsCall('mkdir', yield* homes.at(home, path), 0o700)
+      yield* makeDirectory(yield* homes.at(home, path), 0o700)
     })
   }
 
@@ -264,14 +298,31 @@ export class FileBatches {
     })
   }
 
-  /** Renames entries, and returns their rows of `Looks` afterwards. With `mustBeFree` it replaces nothing. */
-  rename(base: Base, entries: readonly (AtHome & { readonly to: AtHome })[], mustBeFree: boolean): Done & { rows: Int32Array } {
+  /**
+   * Gives staged files their own names, which must be free, and returns their rows of `Looks` afterwards. `first` is the index of the first
+   * file in `Entries`, and the others follow it. The result counts files.
+   */
+  name(base: Base, all: readonly (Siblings & { readonly first: number })[]): Done & { rows: Int32Array } {
+    const looks = new Looks()
+    let count = 0
+    function* work({ home, directory, names, first }: (typeof all)[number], _: number, homes: HomeCursor): Series {
+      const prefix = yield* homes.prefixOf(below(home, directory))
+      let index = first
+      for (const name of names.split('/')) {
+        if (!(yield* renameIfFree(prefix, partName(index++), name)))
+          throw Object.assign(new Error('the name is taken'), { code: 'EEXIST', syscall: 'rename' })
+        looks.set(count++, yield* orElse(statusIn(prefix, name), false))
+      }
+    }
+    return this.#each(base, all, work, ({ error }) => ({ count, error, rows: looks.rows(0, count) }))
+  }
+
+  /** Renames entries, and returns their rows of `Looks` afterwards. */
+  rename(base: Base, entries: readonly (AtHome & { readonly to: AtHome })[]): Done & { rows: Int32Array } {
     const looks = new Looks(entries.length)
     const targets = new HomeCursor(base.prefix)
     function* work({ home, path, to }: (typeof entries)[number], row: number, homes: HomeCursor): Series {
       const target = yield* targets.at(to.home, to.path)
-      if (mustBeFree && (yield* statusIfThere(target)) !== undefined)
-        throw Object.assign(new Error('the name is taken'), { code: 'EEXIST', syscall: 'rename' })
       yield* fsCall('rename', yield* homes.at(home, path), target)
       looks.set(row, yield* orElse(statusIfThere(target), false))
     }
@@ -296,9 +347,10 @@ export class FileBatches {
     const homes = new HomeCursor(prefix)
     const watched = this.#watched
     const isPooled = this.#isPooled
+    const calls = isPooled ? undefined : quickestCalls()
     function* all(): Series<Result> {
       let count = 0
-      const next = (): void => runNow(work(entries[count]!, count, homes))
+      const next = (): void => runNow(work(entries[count]!, count, homes), calls)
       try {
         for (; count < entries.length; count++)
           if (isPooled) yield* work(entries[count]!, count, homes)
@@ -318,9 +370,9 @@ export class FileBatches {
 const here = new FileBatches((_path, work) => work())
 const inPool = new FileBatches((_path, work) => work(), true)
 
-function statusOrFalse(path: NativePath): fs.BigIntStats | undefined | false {
+function statusOrFalse(prefix: string, path: string): Status | undefined | false {
   try {
-    return fs.lstatSync(path, { bigint: true, throwIfNoEntry: false })
+    return quickestCalls().statusIn(prefix, path)
   } catch {
     return false
   }

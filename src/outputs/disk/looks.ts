@@ -5,6 +5,7 @@
 import type { BigIntStats } from 'node:fs'
 import { freeColumn, withLength } from './columns.ts'
 import { lookOf, type Look, type Stamp } from '../../system/files/look.ts'
+import type { Status } from '../../system/mounts/call-series.ts'
 
 /** The words of a row that hold a field each. */
 const [MODE, UID, GID, LINKS] = [0, 1, 2, 3] as const
@@ -43,7 +44,7 @@ export class Looks {
   }
 
   /** `false` stands for a look that failed. */
-  set(row: number, stats: BigIntStats | undefined | false): void {
+  set(row: number, stats: Status | undefined | false): void {
     if (stats === undefined || stats === false) {
       this.#reserve(row + 1)
       this.#words[row * WORDS + MODE] = stats === false ? FAILED : MISSING

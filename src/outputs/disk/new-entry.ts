@@ -13,7 +13,7 @@ import type { Directory } from '../../system/files/directory.ts'
 import { rightsFor, setOwnerOfLink, setRights, setTime, setTimeAt, type OrderedRights, type Rights } from './rights.ts'
 import { makeSubvolumeLike } from '../../system/files/shared-blocks.ts'
 import { pooled } from '../../system/mounts/pool-calls.ts'
-import { fsCall, runInPool, statusOf, type Series } from '../../system/mounts/call-series.ts'
+import { fsCall, makeDirectory, runInPool, statusOf, type Series, type Status } from '../../system/mounts/call-series.ts'
 
 const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = fs.constants
 const DIRECTORY_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW
@@ -38,12 +38,7 @@ export interface NewEntry {
  * Creates an entry under a free name, and returns its status. `fill` writes a file's bytes. A file that fails is removed again.
  * Throws errno errors.
  */
-export function* createEntry(
-  path: NativePath,
-  entry: NewEntry,
-  fill?: (fd: number) => void,
-  isSynced: boolean = false,
-): Series<fs.BigIntStats> {
+export function* createEntry(path: NativePath, entry: NewEntry, fill?: (fd: number) => void, isSynced: boolean = false): Series<Status> {
   const { kind, rights, replaces, modifiedAtUs } = entry
   if (kind === 'symlink') {
     yield* fsCall('symlink', nativePath(entry.target ?? ''), path)
@@ -52,7 +47,7 @@ export function* createEntry(
     return yield* statusOf(path)
   }
   if (kind === 'directory') {
-    if (replaces === undefined || !makeSubvolumeLike(replaces, path)) yield* fsCall('mkdir', path, firstModeOf(entry) | 0o700)
+    if (replaces === undefined || !makeSubvolumeLike(replaces, path)) yield* makeDirectory(path, firstModeOf(entry) | 0o700)
     if (entry.isFilledLater === true && replaces === undefined) return yield* statusOf(path)
   }
   const fd = kind === 'file' ? yield* fsCall('open', path, O_RDWR | O_CREAT | O_EXCL, firstModeOf(entry)) : yield* openDirectory(path)
@@ -79,7 +74,7 @@ export async function createEntryInPool(
   path: NativePath,
   entry: NewEntry,
   fill: (handle: fs.promises.FileHandle, finish: () => Promise<void>) => Promise<void> = (_, finish) => finish(),
-): Promise<fs.BigIntStats> {
+): Promise<Status> {
   const { kind } = entry
   if (kind === 'symlink') return runInPool(path, createEntry(path, entry))
   if (kind === 'directory') await pooled.mkdir(path, firstModeOf(entry) | 0o700)

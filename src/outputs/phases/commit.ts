@@ -212,7 +212,7 @@ export class Commit {
         path: this.#staging.pathOf(step),
         to: { home: homeOf(step), path: step.below },
       }))
-      const { count, rows } = await batchesOf(this.#job, steps.length)('rename', base, renames, false)
+      const { count, rows } = await batchesOf(this.#job, steps.length)('rename', base, renames)
       const looks = new Looks(rows)
       this.#hasChanged ||= count > 0
       for (const [row, { index }] of some.slice(0, count).entries()) {

@@ -5,8 +5,23 @@
 import type { TreeEntry } from '../../core/content/tree.ts'
 import type { Rights } from '../disk/rights.ts'
 import { pathBelow, type Job, type Step } from '../job.ts'
+import type { PlannedEntry } from './planned-entries.ts'
 import { makeNew, newRights } from './step-rules.ts'
 import { stepOverOld } from './whole-directory.ts'
+
+/** Entries of one directory that follow each other in the content. */
+export interface InnerSiblings {
+  /** The index of the first. */
+  readonly first: number
+  readonly count: number
+  /** The path of their directory below the step's home. */
+  readonly below: string
+  /** Joined by slashes. */
+  readonly names: string
+}
+
+/** A batch shows a sign of life only between such groups, so a slow disk has to finish one well within the time of a stall. */
+const MAX_SIBLINGS = 32
 
 /** The steps with their inner ones, in the content's order or backwards. With `kind`, only those of that kind. */
 export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['kind'], isBackwards = false): Generator<Step, void> {
@@ -25,9 +40,33 @@ export function* withInner(job: Job, steps: readonly Step[], kind?: TreeEntry['k
       const { entry } = planned
       const key = 2 * entry.mode + Number(entry.kind === 'directory')
       if (!rightsByMode.has(key)) rightsByMode.set(key, newRights(job, entry))
-      const place = { home: step.home, below: step.below + pathBelow(step, entry.path) }
-      yield stepOverOld(job, planned, place) ?? makeNew(job, planned, place, undefined, rightsByMode.get(key))
+      yield innerStep(job, step, planned, rightsByMode.get(key))
     }
+  }
+}
+
+/** The step of an entry below the new directory of `outer`. */
+export function innerStep(job: Job, outer: Step, planned: PlannedEntry, rights?: Rights): Step {
+  const place = { home: outer.home, below: outer.below + pathBelow(outer, planned.entry.path) }
+  return stepOverOld(job, planned, place) ?? makeNew(job, planned, place, undefined, rights)
+}
+
+/** The inner entries of a step, in the content's order. With `kind`, only those of that kind. A phase that needs only names saves steps. */
+export function* innerSiblings({ entries }: Job, step: Step, kind?: TreeEntry['kind']): Generator<InnerSiblings, void> {
+  const isWanted = (index: number): boolean => entries.isPlanned(index) && (kind === undefined || entries.kindAt(index) === kind)
+  const open = [{ below: step.below, end: step.index + step.inner + 1 }]
+  for (let first = step.index + 1; first < open[0]!.end;) {
+    while (open.at(-1)!.end <= first) open.pop()
+    const { below, end: last } = open.at(-1)!
+    let end = first + 1
+    if (isWanted(first)) {
+      // The entries after a directory that is not empty are its own.
+      while (end < last && end - first < MAX_SIBLINGS && entries.endOf(end - 1) === end && isWanted(end)) end++
+      yield { first, count: end - first, below, names: entries.namesAt(first, end) }
+    }
+    if (entries.endOf(end - 1) > end)
+      open.push({ below: step.below + pathBelow(step, entries.pathAt(end - 1)), end: entries.endOf(end - 1) })
+    first = end
   }
 }
 

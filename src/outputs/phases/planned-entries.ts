@@ -63,6 +63,11 @@ export class Entries implements Paths {
     return index === 0 ? '' : this.#tree!.pathAt(index - 1)
   }
 
+  /** See `Tree.namesAt`. The destination itself has no name. */
+  namesAt(first: number, end: number): string {
+    return this.#tree!.namesAt(first - 1, end - 1)
+  }
+
   modeAt(index: number): number {
     return index === 0 ? this.#top.mode : sourceMode(this.#tree!.modeAt(index - 1), this.#placing)
   }

@@ -14,7 +14,7 @@ import { dirname, join } from 'node:path'
 import type { TreeEntry } from '../../core/content/tree.ts'
 import type { Directory } from '../../system/files/directory.ts'
 import { syncDirectory } from '../../system/files/directory.ts'
-import { MIN_BATCH_ENTRIES, type AtHome, type Done, type EntryToCreate, type RunBatch } from '../disk/file-batches.ts'
+import { MIN_BATCH_ENTRIES, type AtHome, type Done, type EntryToCreate, type RunBatch, type Siblings } from '../disk/file-batches.ts'
 import { lookAt, type Look } from '../../system/files/look.ts'
 import { Looks } from '../disk/looks.ts'
 import { createEntryInPool, finishEntry } from '../disk/new-entry.ts'
@@ -27,7 +27,7 @@ import type { NativePath } from '../../system/files/native-path.ts'
 import { forEachOf } from '../parallel.ts'
 import { partPath } from '../stage-name.ts'
 import { isGiven } from './adjusting.ts'
-import { sizeOf, withInner } from './inner-steps.ts'
+import { innerSiblings, innerStep, sizeOf, withInner } from './inner-steps.ts'
 import { Stages } from './stages.ts'
 import { gather, GROUP_BYTES, groupsOf, inBatches, listFiles, MAX_BATCHED_FILE_BYTES, type StepPlace } from './step-batches.ts'
 import { pooled } from '../../system/mounts/pool-calls.ts'
@@ -42,6 +42,14 @@ const MIN_SHARED_BYTES = 8 * GROUP_BYTES
 /** A shorter file has at most one block, which is not worth sharing. */
 const MIN_CLONED_BYTES = 4096
 const NO_BYTES = new Uint8Array(0)
+
+/** Staged entries under their own names. They are either the entry of `step` itself, or some of its inner ones. */
+interface StagedSiblings extends Siblings {
+  readonly step: Step
+  /** The index of the first. The others follow it. */
+  readonly first: number
+  readonly count: number
+}
 
 /** The staged entries of one output. */
 export class Staging {
@@ -112,7 +120,7 @@ export class Staging {
   /** Gives the files their names and the directories their rights, and makes that durable. */
   async complete(): Promise<void> {
     const job = this.#job
-    if (!this.#areFilesNamed) await this.#name(this.#all('file'))
+    if (!this.#areFilesNamed) await this.#name(this.#made)
     if (this.#size.directories === 0) return
     await forEachOf(this.#all('directory'), FILES_AT_A_TIME, async (step) => {
       if (!this.stages.isSyncedWhole(step.home)) await this.#in(step, this.pathOf(step), syncDirectory)
@@ -129,11 +137,10 @@ export class Staging {
   async check(warn: (warning: string) => void): Promise<void> {
     const job = this.#job
     let hasWarned = false
-    await inBatches(job, withInner(job, this.#made), async (base, some, homeOf) => {
-      const places = some.map((step) => ({ home: homeOf(this.homeOf(step)), path: this.pathOf(step) }))
-      const looks = new Looks(await this.#batches('lookIn', base, places))
-      for (const [row, step] of some.entries()) {
-        if (looks.isUntouched(row, this.stamps, step.index)) continue
+    await inBatches(job, this.#siblings(this.#made), async (base, some, homeOf) => {
+      const places = some.map(({ step, directory, names }) => ({ home: homeOf(this.homeOf(step)), directory, names }))
+      const looks = new Looks(await this.#batches('lookAlong', base, places))
+      for (const [row, step] of this.#touched(some, looks)) {
         const [found, path] = [looks.at(row), shownPath(job, step.entry.path)]
         // If the source's mode closes a directory to its owner, its entries cannot be checked. But a cleaner cannot reach them either.
         if (found === false && (await this.#isClosedOff(step))) continue
@@ -326,25 +333,49 @@ export class Staging {
     return this.#similar.length === 0 || bytes < MIN_CLONED_BYTES ? NO_PATHS : this.#similar.map((similar) => join(similar, path))
   }
 
-  #name(files: Iterable<Step>): Promise<void> {
-    return inBatches(
-      this.#job,
-      filtered(files, (step) => this.#isNamedInStage(step)),
-      async (base, some, homeOf) => {
-        const names = some.map((step) => ({
-          home: homeOf(step),
-          path: this.#firstPathOf(step),
-          to: { home: homeOf(step), path: this.pathOf(step) },
-        }))
-        const done = await this.#batches('rename', base, names, true)
-        const looks = new Looks(done.rows)
-        // A rename changes the ctime, so the stamps are updated. A file that has changed in any other way keeps its old stamp, so that
-        // `check` notices it.
-        for (let row = 0; row < done.count; row++)
-          if (looks.isUntouched(row, this.stamps, some[row]!.index)) this.stamps.copy(some[row]!.index, looks, row)
-        await this.#checkDone(some, done)
-      },
-    )
+  /** Gives the files of these steps, and of their inner ones, their names. */
+  #name(steps: readonly Step[]): Promise<void> {
+    const wanted = steps.filter((step) => this.#isNamedInStage(step))
+    return inBatches(this.#job, this.#siblings(wanted, 'file'), async (base, some, homeOf) => {
+      const files = some.map(({ step, directory, names, first }) => ({ home: homeOf(step), directory, names, first }))
+      const { count: named, error, rows } = await this.#batches('name', base, files)
+      const looks = new Looks(rows)
+      let row = 0
+      for (const { step, first, count } of some) {
+        for (let index = first; index < first + count; index++, row++) {
+          if (row === named) return this.#checkDone([this.#stepAt(step, index)], { count: 0, error })
+          // A rename changes the ctime, so the stamps are updated. A file that has changed in any other way keeps its old stamp, so that
+          // `check` notices it.
+          if (looks.isUntouched(row, this.stamps, index)) this.stamps.copy(index, looks, row)
+        }
+      }
+    })
+  }
+
+  /** The entries of the steps with their inner ones, at their `pathOf`. With `kind`, only those of that kind. */
+  *#siblings(steps: readonly Step[], kind?: TreeEntry['kind']): Generator<StagedSiblings, void> {
+    for (const step of steps) {
+      const { home, index, entry } = step
+      const [directory, name] = splitPath(this.pathOf(step))
+      if (kind === undefined || entry.kind === kind) yield { step, home, directory, names: name, first: index, count: 1 }
+      if (step.inner === 0) continue
+      const stage = this.stages.nameIn(home)
+      for (const { below, names, first, count } of innerSiblings(this.#job, step, kind))
+        yield { step, home, directory: `${stage}/${below}`, names, first, count }
+    }
+  }
+
+  /** The rows that are not of files as they were made, with their steps. */
+  *#touched(all: readonly StagedSiblings[], looks: Looks): Generator<[row: number, step: Step], void> {
+    let row = 0
+    for (const { step, first, count } of all)
+      for (let index = first; index < first + count; index++, row++)
+        if (!looks.isUntouched(row, this.stamps, index)) yield [row, this.#stepAt(step, index)]
+  }
+
+  /** A step itself, or its inner one of this index. */
+  #stepAt(step: Step, index: number): Step {
+    return index === step.index ? step : innerStep(this.#job, step, this.#job.entries.at(index))
   }
 
   /**

@@ -17,25 +17,28 @@ const MAX_MISSES = 16
 export const MAX_BATCHED_FILE_BYTES: number = 1024 * 1024
 
 type AtAHome = Pick<Step, 'home'>
+type Counted = AtAHome & { readonly count?: number }
 
 /** `homeOf` gives an item's home as a path below `base`. */
 type Batch<Item, Result> = (base: Base, items: readonly Item[], homeOf: (item: AtAHome) => string) => Promise<Result>
 
-/** Hands items to `batch` in their order, many at a time. */
-export async function inBatches<Item extends AtAHome>(job: Job, items: Iterable<Item>, batch: Batch<Item, void>): Promise<void> {
+/** Hands items to `batch` in their order, many at a time. An item with a `count` stands for that many entries. */
+export async function inBatches<Item extends Counted>(job: Job, items: Iterable<Item>, batch: Batch<Item, void>): Promise<void> {
   const { directories } = job
   const homeOf = ({ home }: AtAHome): string => directories.anchorOf(home)[1]
-  let [some, anchor]: [Item[], string] = [[], '']
+  let [some, anchor, entries]: [Item[], string, number] = [[], '', 0]
   const flush = async (): Promise<void> => {
     const shown = shownPath(job, '')
     await directories.in(anchor, ({ base }) => batch(anchor === '' ? { ...base, shown } : base, some, homeOf))
     some = []
+    entries = 0
   }
   for (const item of items) {
     const [own] = directories.anchorOf(item.home)
-    if (some.length === MAX_BATCH_STEPS || (some.length > 0 && own !== anchor)) await flush()
+    if (entries >= MAX_BATCH_STEPS || (some.length > 0 && own !== anchor)) await flush()
     anchor = own
     some.push(item)
+    entries += item.count ?? 1
   }
   if (some.length > 0) await flush()
 }

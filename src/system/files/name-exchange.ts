@@ -17,9 +17,12 @@ const NUMBERS: Partial<Record<NodeJS.Architecture, number>> = {
   s390x: 347,
 }
 
+/** The number of renameat2(2) on this architecture. */
+export const RENAMEAT2: number | undefined = NUMBERS[process.arch]
+
 const syscall = nativeCalls(
   (program) => program.func('syscall', 'long', ['long', 'long', 'void *', 'long', 'void *', 'long']),
-  () => process.arch in NUMBERS,
+  () => RENAMEAT2 !== undefined,
 )
 
 /** Returns false, with nothing changed, if the call is missing or fails, as it does on NFS. It runs in the thread pool. */
@@ -29,7 +32,7 @@ export function exchange(one: NativePath, other: NativePath): Promise<boolean> {
   const [from, to] = [one, other].map((path) => Buffer.concat([Buffer.from(path), Buffer.alloc(1)]))
   const swap = (): Promise<boolean> =>
     new Promise((resolve) => {
-      call.async(NUMBERS[process.arch], AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE, (error: Error | null, result: number) =>
+      call.async(RENAMEAT2, AT_FDCWD, from, AT_FDCWD, to, RENAME_EXCHANGE, (error: Error | null, result: number) =>
         resolve(error === null && result === 0),
       )
     })
