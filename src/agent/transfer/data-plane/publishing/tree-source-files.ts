@@ -10,6 +10,7 @@ import { closeSync, constants, fstatSync, openSync, readSync, type BigIntStats }
 import { FileList } from '../../../../outputs/disk/file-list.ts'
 import type { FileStamp } from '../../../../outputs/disk/looks.ts'
 import { nativePath } from '../../../../system/files/native-path.ts'
+import { quickestCalls } from '../../../../system/files/relative-calls.ts'
 import { fail } from '../../../../system/errors.ts'
 import { errnoOf, fromErrno } from '../../../../system/errno.ts'
 import { affordable, openFilesLimit } from '../../../../system/memory/process-limits.ts'
@@ -209,7 +210,7 @@ export class ListedFiles {
       return this.#system.watched(path, () => {
         const fd = held ?? openSync(nativePath(path), OPEN_FLAGS)
         try {
-          return readSync(fd, into, at, bytes, 0) === bytes && isUntouched(stamp, fstatSync(fd, { bigint: true }))
+          return readSync(fd, into, at, bytes, 0) === bytes && isUntouched(stamp, quickestCalls().statusOfOpen(fd))
         } finally {
           if (fd !== held) closeSync(fd)
         }

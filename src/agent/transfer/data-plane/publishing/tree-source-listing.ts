@@ -158,7 +158,8 @@ export class Listing {
       throwIfCancelled(this.#options.signal)
       const path = below === '' ? name : `${below}/${name}`
       if (name === IGNORE_FILE && below !== '' && !this.#selection.excludes(path, false)) await this.#checkNested(below, path)
-      if (!this.#addIfPlain(path)) await this.#add(path)
+      const seen = this.#addIfPlain(path)
+      if (seen !== true) await this.#add(path, seen)
       const { maxFiles = Infinity } = this.#options
       if (Math.max(this.#directories, this.#tree.count - this.#directories) > maxFiles)
         throw fail('too-many-files', { path: this.#root, limit: maxFiles })
@@ -186,22 +187,26 @@ export class Listing {
     return this.#system.namesIn(directory)
   }
 
-  /** The synchronous fast path for the usual entry: a file that is not empty and that nobody is changing. */
-  #addIfPlain(path: string): boolean {
+  /**
+   * The synchronous fast path for the usual entry: a file that is not empty and that nobody is changing. Returns true if it has added the
+   * entry. For a directory it returns the status, which saves `#add` a look.
+   */
+  #addIfPlain(path: string): true | BigIntStats | undefined {
     const full = this.#fullPath(path)
     try {
       const stats = this.#system.lookAt(full)
-      if (!stats.isFile() || stats.size === 0n || this.#selection.excludes(path, false)) return false
+      if (!stats.isFile()) return stats.isDirectory() ? stats : undefined
+      if (stats.size === 0n || this.#selection.excludes(path, false)) return undefined
       const file = this.#options.isByStamps === true ? this.files.addUnopened(full, stats) : this.files.addIfQuiet(full, stats)
       if (file !== undefined) this.#addEntry('file', path, stats, this.files.list.bytesAt(file))
-      return file !== undefined
+      return file !== undefined || undefined
     } catch {
-      return false // `#add` meets the error again, and knows what it means
+      return undefined // `#add` meets the error again, and knows what it means
     }
   }
 
-  /** Adds the entry at a path, with everything below it. */
-  async #add(path: string): Promise<void> {
+  /** Adds the entry at a path, with everything below it. `seen` is its status of just now. */
+  async #add(path: string, seen?: BigIntStats): Promise<void> {
     const full = this.#fullPath(path)
     const depth = this.#way.length
     let names: readonly string[] | undefined
@@ -209,7 +214,7 @@ export class Listing {
       throwIfCancelled(this.#options.signal)
       if (look > MAX_LOOKS) throw fail('path-changed', { path: full })
       try {
-        names = await this.#choose(path, full)
+        names = await this.#choose(path, full, (look === 1 ? seen : undefined) ?? this.#system.lookAt(full))
       } catch (error) {
         this.#way.length = depth
         // The kind of an entry that is gone is not known, so a rule for either kind excludes it.
@@ -223,9 +228,8 @@ export class Listing {
   }
 
   /** Like `#addAs`, but it applies the order's choice first. */
-  async #choose(path: string, full: string): Promise<readonly string[] | undefined> {
+  async #choose(path: string, full: string, stats: BigIntStats): Promise<readonly string[] | undefined> {
     const { copiesLinks = false, secretsIn } = this.#options.choice ?? {}
-    const stats = this.#system.lookAt(full)
     const isCopied = copiesLinks && stats.isSymbolicLink()
     // A target that cannot be looked at is reported below, unless its link is excluded.
     const shown = isCopied ? await stat(nativePath(full)).catch(() => stats) : stats
