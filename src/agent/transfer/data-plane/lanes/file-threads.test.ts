@@ -19,6 +19,12 @@ test('batches on the store’s disk get a thread only after a time budget, and b
   for (let batch = 0; batch < 10; batch++) await look(own, directory)
   assert.equal(own.pool.count, 0)
   stepMs = 400
+  // Each kind of batch has a budget of its own.
+  for (let batch = 0; batch < 3; batch++) {
+    await look(own, directory)
+    await own.runBatch('lookIn', { prefix: `${directory}/`, shown: directory }, [])
+  }
+  assert.equal(own.pool.count, 0)
   for (let batch = 0; batch < 10; batch++) await look(own, directory)
   assert.equal(own.pool.count, 1)
 

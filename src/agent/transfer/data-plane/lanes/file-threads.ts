@@ -16,7 +16,7 @@ import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './
 const MAX_THREADS = 16
 /** Under a memory limit, each thread requires this many spare bytes. A thread uses a third of that. */
 const BYTES_PER_THREAD = 48 * 1024 * 1024
-/** Batches run without a thread until they have taken this long together. */
+/** Batches of one kind run without a thread until they have taken this long together. So a short last phase starts no thread. */
 const OWN_BUDGET_MS = 1500
 /** The time budget is reset after this long without a batch. */
 const IDLE_MS = 2000
@@ -26,7 +26,8 @@ export class FileThreads {
   readonly #dataDirectory: string
   readonly #now: () => number
   #realDirectory: string | undefined
-  #spentMs = 0
+  /** By the name of the batch. */
+  readonly #spentMs: Map<string, number> = new Map()
   #lastBatchAt = -Infinity
 
   constructor(options: Omit<LanePoolOptions, 'threads'>, dataDirectory: string, spareBytes: number = spareMemoryBytes()) {
@@ -39,12 +40,12 @@ export class FileThreads {
   /** Errors: disk-stalled, thread-stuck, lane-failed, shutting-down. */
   readonly runBatch: RunBatch = async (name, ...args): Promise<never> => {
     if (name === 'sync') return runBatchHere(name, ...args) as Promise<never>
-    if (this.#now() - this.#lastBatchAt > IDLE_MS) this.#spentMs = 0
+    if (this.#now() - this.#lastBatchAt > IDLE_MS) this.#spentMs.clear()
     try {
       const syncsEach = name === 'create' && (args[1] as readonly EntryToCreate[]).some(({ isSynced }) => isSynced)
       const device = mountOf((args[0] as Base).shown)?.device
       if (
-        this.#spentMs >= OWN_BUDGET_MS ||
+        (this.#spentMs.get(name) ?? 0) >= OWN_BUDGET_MS ||
         syncsEach ||
         device !== mountOf((this.#realDirectory ??= realpathSync(this.#dataDirectory)))?.device
       )
@@ -53,7 +54,7 @@ export class FileThreads {
       await new Promise(setImmediate)
       const begunAt = this.#now()
       const result = runBatchHere(name, ...args) as Promise<never>
-      this.#spentMs += this.#now() - begunAt
+      this.#spentMs.set(name, (this.#spentMs.get(name) ?? 0) + this.#now() - begunAt)
       return await result
     } finally {
       this.#lastBatchAt = this.#now()
