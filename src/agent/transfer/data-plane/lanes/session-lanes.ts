@@ -30,6 +30,8 @@ export interface LanesOwner extends BundleSender {
 const SAMPLE_BYTES = 4 * 1024 * 1024
 /** After a bundle has ended, the link carries the runs for this long. The receiver may have declined. */
 const AGAIN_MS = 5000
+/** An entry of a tree takes about 40 bytes. So in a directory below this multiple of its tree, the average file has less than 20 KiB. */
+const SMALL_FILES_TREE_RATIO = 512
 /** A write that takes longer than this for each MiB has waited for the disk. */
 const QUICK_WRITE_MS = 8
 /** If this thread already waits for a core for this share of its running time, further threads would only compete with it. */
@@ -72,6 +74,8 @@ export class SessionLanes {
     if (this.#owner.stored.isInSmallFiles) return false
     const first = this.#firstTimes ?? { runMs: 0, queuedMs: 0 }
     if (this.content.totalBytes >= ALWAYS_LANES_BYTES || this.content.running.length > 0) return true
+    // A directory of small files goes as fast as they are created, and lanes would take its chunks past the receiver's early stage.
+    if (this.content.totalBytes < SMALL_FILES_TREE_RATIO * this.#owner.stored.manifest.treeBytes) return false
     const { runMs, queuedMs } = ownTimes()
     return queuedMs - first.queuedMs <= MAX_QUEUED_SHARE * (runMs - first.runMs)
   }
