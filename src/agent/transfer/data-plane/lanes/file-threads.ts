@@ -10,6 +10,7 @@ import type { Base } from '../../../../system/files/directory.ts'
 import { runBatchHere, type EntryToCreate, type RunBatch } from '../../../../outputs/disk/file-batches.ts'
 import { mountOf } from '../../../../system/mounts/mount-table.ts'
 import { spareMemoryBytes } from '../../../../system/memory/process-limits.ts'
+import { threadTimes } from '../meters/cpu-times.ts'
 import { laneFailure, LanePool, type LanePoolOptions, type LaneThread } from './lane-pool.ts'
 
 /** When there are more jobs than this, those of one file system share threads. */
@@ -52,9 +53,9 @@ export class FileThreads {
         return await this.with((thread) => thread.part('batches').call(name, ...(args as never)) as never, device)
       // The event loop turns between batches.
       await new Promise(setImmediate)
-      const begunAt = this.#now()
+      const begunAt = this.#ownMs()
       const result = runBatchHere(name, ...args) as Promise<never>
-      this.#spentMs.set(name, (this.#spentMs.get(name) ?? 0) + this.#now() - begunAt)
+      this.#spentMs.set(name, (this.#spentMs.get(name) ?? 0) + this.#ownMs() - begunAt)
       return await result
     } finally {
       this.#lastBatchAt = this.#now()
@@ -71,5 +72,10 @@ export class FileThreads {
     } finally {
       lease.release()
     }
+  }
+
+  /** A clock that stands still while this thread waits for a core, because another thread would have to wait too. */
+  #ownMs(): number {
+    return this.#now() - threadTimes('/proc/thread-self', performance).queuedMs
   }
 }
