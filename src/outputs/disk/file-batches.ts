@@ -347,7 +347,7 @@ export class FileBatches {
     const homes = new HomeCursor(prefix)
     const watched = this.#watched
     const isPooled = this.#isPooled
-    const calls = isPooled ? undefined : quickestCalls()
+    const calls = isPooled ? undefined : quickestCalls(watched !== unwatched)
     function* all(): Series<Result> {
       let count = 0
       const next = (): void => runNow(work(entries[count]!, count, homes), calls)
@@ -367,8 +367,9 @@ export class FileBatches {
   }
 }
 
-const here = new FileBatches((_path, work) => work())
-const inPool = new FileBatches((_path, work) => work(), true)
+const unwatched = <T>(_path: string, work: () => T): T => work()
+const here = new FileBatches(unwatched)
+const inPool = new FileBatches(unwatched, true)
 
 function statusOrFalse(prefix: string, path: string): Status | undefined | false {
   try {

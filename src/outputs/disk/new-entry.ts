@@ -13,9 +13,18 @@ import type { Directory } from '../../system/files/directory.ts'
 import { rightsFor, setOwnerOfLink, setRights, setTime, setTimeAt, type OrderedRights, type Rights } from './rights.ts'
 import { makeSubvolumeLike } from '../../system/files/shared-blocks.ts'
 import { pooled } from '../../system/mounts/pool-calls.ts'
-import { fsCall, makeDirectory, runInPool, statusOf, type Series, type Status } from '../../system/mounts/call-series.ts'
+import {
+  closeEntry,
+  createFile,
+  fsCall,
+  makeDirectory,
+  runInPool,
+  statusOf,
+  type Series,
+  type Status,
+} from '../../system/mounts/call-series.ts'
 
-const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL, O_DIRECTORY, O_NOFOLLOW } = fs.constants
+const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = fs.constants
 const DIRECTORY_FLAGS = O_RDONLY | O_DIRECTORY | O_NOFOLLOW
 
 export interface NewEntry {
@@ -50,7 +59,7 @@ export function* createEntry(path: NativePath, entry: NewEntry, fill?: (fd: numb
     if (replaces === undefined || !makeSubvolumeLike(replaces, path)) yield* makeDirectory(path, firstModeOf(entry) | 0o700)
     if (entry.isFilledLater === true && replaces === undefined) return yield* statusOf(path)
   }
-  const fd = kind === 'file' ? yield* fsCall('open', path, O_RDWR | O_CREAT | O_EXCL, firstModeOf(entry)) : yield* openDirectory(path)
+  const fd = kind === 'file' ? yield* createFile(path, firstModeOf(entry)) : yield* openDirectory(path)
   try {
     fill?.(fd)
     const made = isPlain(entry) && modifiedAtUs === undefined && !isSynced ? yield* statusOf(fd) : undefined
@@ -62,7 +71,7 @@ export function* createEntry(path: NativePath, entry: NewEntry, fill?: (fd: numb
     if (kind === 'file') fs.rmSync(path, { force: true })
     throw error
   } finally {
-    fs.closeSync(fd)
+    closeEntry(fd)
   }
 }
 

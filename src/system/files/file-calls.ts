@@ -108,7 +108,8 @@ async function* unwrittenExtents(fill: (map: Buffer) => Promise<void>): AsyncGen
   }
 }
 
-function errnoError(errno: number, syscall: string): Error {
+/** The error of a native call, with the `code` and `syscall` that Node would give it. */
+export function errnoError(errno: number, syscall: string): Error {
   const code = getSystemErrorName(-errno)
   return Object.assign(new Error(`${code}: ${syscall}`), { code, syscall })
 }

@@ -10,7 +10,7 @@ import { lookOf } from './look.ts'
 import { nativePath } from './native-path.ts'
 import { quickestCalls } from './relative-calls.ts'
 
-const quick = quickestCalls()
+const quick = quickestCalls(false)
 const skip = quick === NODE_CALLS && 'NOT RUN: this system has only the calls of Node'
 const LATIN_1 = 'caf\udce9'
 
@@ -56,6 +56,20 @@ test('a rename replaces nothing, not even a link that leads nowhere, and keeps t
     assert.equal(calls.renameIfFree(prefix, 'other', 'free'), true)
     const texts = ['taken', LATIN_1, 'free'].map((name) => fs.readFileSync(nativePath(join(root, name)), 'utf8'))
     assert.deepEqual(texts, ['taken', 'part', 'other'])
+  }
+})
+
+test('a new file follows no link, and its descriptor is closed whichever call has opened it', async (t) => {
+  const { root, prefix } = await openFolder(t)
+  fs.symlinkSync('target', join(root, 'link'))
+  assert.throws(() => quick.createFile(prefix, 'link', 0o600), { code: 'EEXIST', syscall: 'open' })
+  for (const name of ['plain', LATIN_1]) {
+    const fd = quick.createFile(prefix, name, 0o400)
+    fs.writeSync(fd, 'bytes')
+    quick.close(fd)
+    assert.throws(() => fs.fstatSync(fd), { code: 'EBADF' })
+    const { mode, size } = fs.statSync(nativePath(join(root, name)))
+    assert.deepEqual([mode & 0o777, size], [0o400, 5])
   }
 })
 

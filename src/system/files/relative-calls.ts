@@ -1,18 +1,19 @@
 /**
- * Makes the calls for a path `/proc/self/fd/N/NAME` (directory.ts) relative to the descriptor N: statx(2), mkdirat(2) and renameat2(2).
- * Both ways reach the same entry. But the kernel's walk through /proc costs as much as renaming a small file does.
+ * Makes the calls for a path `/proc/self/fd/N/NAME` (directory.ts) relative to the descriptor N: openat(2), statx(2), mkdirat(2) and
+ * renameat2(2). Both ways reach the same entry. But the kernel's walk through /proc costs as much as renaming a small file does.
  *
- * The calls need koffi, an optional dependency, and they block. Without koffi, for a name that is not UTF-8, and whenever one of them fails, Node's own
- * call is made. So the errors are Node's, and a kernel or a file system that lacks a call needs no handling of its own.
- * Files are still opened by Node, because it closes only its own descriptors when a thread that hangs is ended.
+ * The calls need koffi, an optional dependency, and they block. Without koffi, for a name that is not UTF-8, and whenever a call fails,
+ * Node's own call is made. So the errors are Node's, and a kernel or a file system that lacks a call needs no handling of its own.
  */
 import { constants } from 'node:os'
-import { NODE_CALLS, type DirectCalls, type Status } from '../mounts/call-series.ts'
+import { CREATE_FLAGS, NODE_CALLS, type DirectCalls, type Status } from '../mounts/call-series.ts'
 import { fromCLibrary } from '../native/c-library.ts'
+import { errnoError } from './file-calls.ts'
 import { RENAMEAT2 } from './name-exchange.ts'
 
 /** It is called by syscall(2), because an older C library has no function for it. arm64 and riscv64 share their numbers. */
 const STATX = process.arch === 'x64' ? 332 : 291
+const O_CLOEXEC = 0o2000000
 const AT_FDCWD = -100
 const RENAME_NOREPLACE = 1
 const [AT_SYMLINK_NOFOLLOW, AT_EMPTY_PATH] = [0x100, 0x1000]
@@ -27,12 +28,17 @@ const OPEN_DIRECTORY = /^\/proc\/self\/fd\/(\d+)\/$/
 /** koffi would change a byte that is not UTF-8, and end a path at a NUL. */
 const UNFIT = /[\0\udc80-\udcff]/u
 
-/** The quickest calls that this system has. The first use in a thread loads koffi. */
-export function quickestCalls(): DirectCalls {
-  return relativeCalls() ?? NODE_CALLS
+/**
+ * The quickest calls that this system has. The first use in a thread loads koffi.
+ * When a thread is ended, Node closes only the files that it has opened itself. So Node creates the files of a thread that `mayHang`.
+ */
+export function quickestCalls(mayHang: boolean = true): DirectCalls {
+  return relativeCalls()?.[mayHang ? 'withoutFiles' : 'all'] ?? NODE_CALLS
 }
 
-const relativeCalls = fromCLibrary((program, koffi): DirectCalls => {
+const relativeCalls = fromCLibrary((program, koffi): Record<'all' | 'withoutFiles', DirectCalls> => {
+  const openat = program.func('openat', 'int', ['int', 'str', 'int', 'unsigned int'])
+  const close = program.func('close', 'int', ['int'])
   const statx = program.func('syscall', 'long', ['long', 'long', 'str', 'long', 'long', 'void *'])
   const mkdirat = program.func('mkdirat', 'int', ['int', 'str', 'unsigned int'])
   const renameat2 = program.func('syscall', 'long', ['long', 'long', 'str', 'long', 'str', 'long'])
@@ -42,7 +48,8 @@ const relativeCalls = fromCLibrary((program, koffi): DirectCalls => {
     if (prefix !== last.prefix) last = { prefix, fd: Number(OPEN_DIRECTORY.exec(prefix)?.[1] ?? AT_FDCWD) }
     return last.fd
   }
-  return {
+  const withoutFiles: DirectCalls = {
+    ...NODE_CALLS,
     statusOfOpen(fd) {
       return statx(STATX, fd, '', AT_EMPTY_PATH, STATX_BASIC_STATS, answer.words) === 0 ? answer.read() : NODE_CALLS.statusOfOpen(fd)
     },
@@ -63,6 +70,23 @@ const relativeCalls = fromCLibrary((program, koffi): DirectCalls => {
       return (isFit && renameat2(RENAMEAT2, fd, from, fd, to, RENAME_NOREPLACE) === 0) || NODE_CALLS.renameIfFree(prefix, from, to)
     },
   }
+  /** Node warns if it is asked to close a descriptor that it has not opened. */
+  let created = -1
+  const all: DirectCalls = {
+    ...withoutFiles,
+    createFile(prefix, name, mode) {
+      const fd = fdOf(prefix)
+      created = fd === AT_FDCWD || UNFIT.test(name) ? -1 : (openat(fd, name, CREATE_FLAGS | O_CLOEXEC, mode) as number)
+      return created < 0 ? NODE_CALLS.createFile(prefix, name, mode) : created
+    },
+    close(fd) {
+      if (fd !== created) return NODE_CALLS.close(fd)
+      created = -1
+      // The descriptor is closed even if a signal interrupts the call.
+      if (close(fd) !== 0 && koffi.errno() !== constants.errno.EINTR) throw errnoError(koffi.errno(), 'close')
+    },
+  }
+  return { all, withoutFiles }
 })
 
 /** The memory that statx(2) fills. */

@@ -26,6 +26,9 @@ export interface DirectCalls {
   statusOfOpen(fd: number): Status
   /** Does not follow a link. For a missing entry it makes no error object, which would cost more than the call. */
   statusIn(prefix: string, path: string): Status | undefined
+  /** Opens a new file for reading and writing. Only `close` may close the descriptor, and before the next file is created. */
+  createFile(prefix: string, name: string, mode: number): number
+  close(fd: number): void
   makeDirectory(prefix: string, name: string, mode: number): void
   /** False if the new name is taken. */
   renameIfFree(prefix: string, from: string, to: string): boolean
@@ -34,10 +37,14 @@ export interface DirectCalls {
 type Change = 'fchown' | 'lchown' | 'fchmod' | 'futimes' | 'lutimes' | 'fsync' | 'mkdir' | 'rmdir' | 'unlink' | 'rename' | 'symlink'
 type Results = Record<Change | 'access', void> & { fstat: fs.Stats; lstat: fs.Stats; open: number }
 
+export const CREATE_FLAGS: number = fs.constants.O_RDWR | fs.constants.O_CREAT | fs.constants.O_EXCL
+
 /** The calls as node:fs makes them. files/relative-calls.ts has quicker ones. */
 export const NODE_CALLS: DirectCalls = {
   statusOfOpen: (fd) => fs.fstatSync(fd, { bigint: true }),
   statusIn: (prefix, path) => statusOfPath(nativePath(prefix + path)),
+  createFile: (prefix, name, mode) => fs.openSync(nativePath(prefix + name), CREATE_FLAGS, mode),
+  close: (fd) => fs.closeSync(fd),
   makeDirectory: (prefix, name, mode) => fs.mkdirSync(nativePath(prefix + name), mode),
   renameIfFree: (prefix, from, to) => runNow(lookAndRename(prefix, from, to)),
 }
@@ -49,6 +56,18 @@ let direct: DirectCalls | undefined
 export function* fsCall<Name extends keyof Results>(name: Name, ...args: (NativePath | number | Date)[]): Series<Results[Name]> {
   if (direct !== undefined) return Reflect.apply(fs[`${name}Sync`], fs, args) as never
   return (yield () => Reflect.apply(promisify(fs[name] as (...args: never[]) => void), fs, args)) as never
+}
+
+/** Opens a new file for reading and writing. The same series closes it with `closeEntry`. */
+export function* createFile(path: NativePath, mode: number): Series<number> {
+  if (direct !== undefined && typeof path === 'string') return direct.createFile(...splitPrefix(path), mode)
+  return yield* fsCall('open', path, CREATE_FLAGS, mode)
+}
+
+/** Closes a descriptor, which may be one of `createFile`. */
+export function closeEntry(fd: number): void {
+  const calls = direct ?? NODE_CALLS
+  calls.close(fd)
 }
 
 export function* makeDirectory(path: NativePath, mode: number): Series {
