@@ -1,4 +1,4 @@
-/** Publishers and subscribers of 24-byte messages for Polycast, nats-server and a bare WebSocket server, which is here, too. */
+/** Publishers and subscribers of messages for Polycast, nats-server and a bare WebSocket server, which is here, too. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect as connectTcp } from 'node:net'
@@ -7,15 +7,22 @@ import { WebSocket, WebSocketServer } from 'ws'
 import { connect } from '../../dist/cli/topics/index.js'
 import { credentials } from '../subject.mjs'
 
-const PAYLOAD = Buffer.alloc(24, 'x')
-const NATS_PORT = 4222
+export const NATS_PORT = 4222
 /** The publisher waits for its server after so many messages. */
-const BURST = 20_000
+export const BURST = 20_000
 
+let topic = 'T'
+let payload = Buffer.alloc(24, 'x')
 let delivered = 0
 let waiting
 /** Publishes so many messages. */
 let publish
+
+/** Sets the topic and the size of the messages, for the clients that are opened afterwards. */
+export function choose(name, payloadBytes) {
+  topic = name
+  payload = Buffer.alloc(payloadBytes, 'x')
+}
 
 function count(messages) {
   delivered += messages
@@ -29,7 +36,7 @@ export async function receive(total) {
 }
 
 export async function flood(messages) {
-  for (let sent = 0; sent < messages; sent += BURST) await publish(BURST)
+  for (let sent = 0; sent < messages; sent += BURST) await publish(Math.min(BURST, messages - sent))
 }
 
 /** As `flood`, where the subscribers are in this process: nats-server drops those that fall behind. */
@@ -56,7 +63,7 @@ export async function eachAwaited(messages, publishers, api = '127.0.0.1:7948') 
   let left = messages
   await Promise.all(
     all.map(async (topics) => {
-      while (left-- > 0) await topics.publish('T', PAYLOAD)
+      while (left-- > 0) await topics.publish(topic, payload)
     }),
   )
 }
@@ -64,10 +71,10 @@ export async function eachAwaited(messages, publishers, api = '127.0.0.1:7948') 
 export async function polycast(subscribers, api = '127.0.0.1:7948') {
   const topics = await connect({ api })
   publish = (messages) => {
-    for (let left = messages; left > 1; left--) void topics.publish('T', PAYLOAD)
-    return topics.publish('T', PAYLOAD)
+    for (let left = messages; left > 1; left--) void topics.publish(topic, payload)
+    return topics.publish(topic, payload)
   }
-  for (let left = subscribers; left > 0; left--) void readInOrder(await topics.subscribe('T'))
+  for (let left = subscribers; left > 0; left--) void readInOrder(await topics.subscribe(topic))
 }
 
 async function readInOrder(subscriber) {
@@ -81,22 +88,22 @@ async function readInOrder(subscriber) {
 // ---- nats-server --------------------------------------------------------------------
 
 /** Its subscribers only count bytes, which is less work than Polycast's do. */
-export async function nats(subscribers) {
+export async function nats(subscribers, host = '127.0.0.1') {
   const open = async (commands) => {
-    const socket = connectTcp({ host: '127.0.0.1', port: NATS_PORT, noDelay: true })
+    const socket = connectTcp({ host, port: NATS_PORT, noDelay: true })
     await once(socket, 'data')
     socket.write(`CONNECT {"verbose":false}\r\n${commands}PING\r\n`)
     await once(socket, 'data')
     return socket
   }
-  const sent = `PUB T 24\r\n${PAYLOAD.toString()}\r\n`
+  const sent = `PUB ${topic} ${payload.length}\r\n${payload.toString()}\r\n`
   const burst = Buffer.from(sent.repeat(BURST))
   const publisher = await open('')
   publish = (messages) => new Promise((resolve) => publisher.write(burst.subarray(0, messages * sent.length), resolve))
-  const messageBytes = `MSG T 1 24\r\n${PAYLOAD.toString()}\r\n`.length
+  const messageBytes = `MSG ${topic} 1 ${payload.length}\r\n${payload.toString()}\r\n`.length
   for (let left = subscribers; left > 0; left--) {
     let rest = 0
-    ;(await open('SUB T 1\r\n')).on('data', ({ length }) => {
+    ;(await open(`SUB ${topic} 1\r\n`)).on('data', ({ length }) => {
       count(Math.floor((rest + length) / messageBytes))
       rest = (rest + length) % messageBytes
     })
@@ -107,7 +114,7 @@ export async function nats(subscribers) {
 
 export async function webSockets(addresses, isReading = true) {
   for (const address of addresses) {
-    const socket = new WebSocket(`ws://${address}/v1/topics/T`, { headers: credentials() })
+    const socket = new WebSocket(`ws://${address}/v1/topics/${topic}`, { headers: credentials() })
     await once(socket, 'message')
     if (isReading) socket.on('message', () => count(1))
     else socket.pause()

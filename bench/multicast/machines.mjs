@@ -6,6 +6,7 @@
  */
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { plainCipher } from './plain-cipher.mjs'
 
 const at = (path) => fileURLToPath(new URL(`../../dist/core/${path}`, import.meta.url))
 const { loadKernel, MulticastReceiver, MulticastSender } = await import(at('multicast/index.js'))
@@ -26,16 +27,7 @@ const loss = Number(values.loss)
 const BATCH = 250
 
 const kernel = loadKernel()
-const tagKey = new Uint8Array(16).fill(7)
-const cipher = {
-  blockOverheadBytes: 0,
-  controlOverheadBytes: 0,
-  sealBlock: (_block, payload) => payload,
-  openBlock: (_block, sealed) => sealed,
-  sealControl: (_sender, _counter, _header, payload) => payload,
-  openControl: (_sender, _counter, _header, sealed) => sealed,
-  tagData: (covered) => kernel.sipHash(tagKey, covered),
-}
+const cipher = plainCipher(kernel)
 /** A rate control without a limit. */
 const rate = {
   rateBytesPerSec: 1e15,

@@ -4,7 +4,7 @@
  *   node bench/multicast/run.mjs TOOL [--receivers N] [--size F] [--rate R] [--mtu BYTES] [--loss PCT | --burst B/OF] [--case CASE]
  *        [--mode fair|scavenger|fixed] [--set FLAG] [--warm] [--reps R] [--limit SECONDS] [--buffer-ms MS] [--dir DIR]
  *
- * TOOL is polycast, uftp, uftp-tfmcc, udpcast or libtorrent. CASE is
+ * TOOL is polycast, library, uftp, uftp-tfmcc, udpcast or libtorrent. CASE is
  *   transfer  nothing else happens
  *   tcp       a TCP flow from h0 to h1 runs before and meanwhile: how the link is shared
  *   blocked   the switch keeps multicast from h1 in mid-transfer, and lets it through again later

@@ -3,8 +3,10 @@
  * the bytes that each receiver got by multicast, how often the sender expelled a receiver, by reason, and its choices of the way.
  */
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { before, cpuOf, readyOrder, round, startAgents, stop, warmUp } from '../bed.mjs'
-import { Udpcast, Uftp, UftpTfmcc } from '../peers/multicast-peers.mjs'
+import { SHARE, Udpcast, Uftp, UftpTfmcc } from '../peers/multicast-peers.mjs'
+import { Peer } from '../peers/peer.mjs'
 import { Libtorrent } from '../peers/tcp-peers.mjs'
 
 /** Real agents, and a delivery ordered over the API of the one at h0. A receipt is the receiver's word for a verified file at its place. */
@@ -66,4 +68,26 @@ class Polycast {
   }
 }
 
-export const TOOLS = { polycast: Polycast, uftp: Uftp, 'uftp-tfmcc': UftpTfmcc, udpcast: Udpcast, libtorrent: Libtorrent }
+/** The exported library, with the driver of library.mjs and no agent. Like uftp, it is told the rate and does not encrypt. */
+class Library extends Peer {
+  static needs = []
+  static #driver = [process.execPath, join(import.meta.dirname, 'library.mjs')]
+
+  async prepare() {
+    const { receivers, addresses } = this.run
+    for (const [i, host] of receivers.entries()) {
+      this.place(host)
+      const files = [this.copy(host), this.script, this.done(host)]
+      this.start(i + 1, 'receiver', [...Library.#driver, 'receive', addresses.get(host), addresses.get('h0'), host, ...files])
+    }
+    await sleep(1000)
+  }
+
+  send() {
+    const { receivers, addresses, source, bitsPerSec } = this.run
+    const bytesPerSec = String(((bitsPerSec || 2e9) * SHARE) / 8)
+    return this.start(0, 'sender', [...Library.#driver, 'send', addresses.get('h0'), source, bytesPerSec, ...receivers])
+  }
+}
+
+export const TOOLS = { polycast: Polycast, library: Library, uftp: Uftp, 'uftp-tfmcc': UftpTfmcc, udpcast: Udpcast, libtorrent: Libtorrent }

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { Peer } from './peer.mjs'
 
 /** These tools are told to send at this share of the link. The rest is left for headers and repairs. */
-const SHARE = 0.93
+export const SHARE = 0.93
 
 export class Uftp extends Peer {
   static needs = ['uftp', 'uftpd']

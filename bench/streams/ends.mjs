@@ -10,16 +10,19 @@ const STEP_MS = 10
 
 /** For each viewer: how many bytes it had at which time. */
 const viewers = []
+/** The bytes that the viewers compare theirs with, if any. */
+let expected
+let hasDiffered = false
 
 export function now() {
   return Number(process.hrtime.bigint()) / 1e6
 }
 
 /** Begins to send to the agent of this host, or to a UDP port of it. Gives the time of the first byte. */
-export function send(file, bytesPerMs, { headers, port }) {
+export function send(file, bytesPerMs, { headers, port, name = 'cam' }) {
   const bytes = readFileSync(file)
   const begunAt = now()
-  const outlet = port === undefined ? request('http://127.0.0.1:7948/v1/streams/cam', { method: 'PUT', headers }) : createSocket('udp4')
+  const outlet = port === undefined ? request(`http://127.0.0.1:7948/v1/streams/${name}`, { method: 'PUT', headers }) : createSocket('udp4')
   outlet.on('error', () => {})
   let sent = 0
   setInterval(() => {
@@ -35,13 +38,28 @@ export function send(file, bytesPerMs, { headers, port }) {
 function note(source, event) {
   const arrivals = [{ at: now(), bytes: 0 }]
   viewers.push(arrivals)
-  source.on(event, ({ length }) => arrivals.push({ at: now(), bytes: arrivals.at(-1).bytes + length })).on('error', () => {})
+  source.on('error', () => {})
+  source.on(event, (part) => {
+    const { bytes } = arrivals.at(-1)
+    arrivals.push({ at: now(), bytes: bytes + part.length })
+    hasDiffered ||= expected?.subarray(bytes, bytes + part.length).equals(part) === false
+  })
+}
+
+/** Makes the viewers compare their bytes with a file's. */
+export function expect(file) {
+  expected = readFileSync(file)
+}
+
+/** Whether each viewer has got at least so many bytes, and only the expected ones. */
+export function haveExpected(bytes) {
+  return !hasDiffered && viewers.every((arrivals) => arrivals.at(-1).bytes >= bytes)
 }
 
 /** Views from the first byte on, so that a byte's place tells when it was sent. */
-export async function view(addresses) {
+export async function view(addresses, name = 'cam') {
   await sleep(1000)
-  const answers = await Promise.all(addresses.map((address) => once(get(`http://${address}/live/cam.ts?from=1h`), 'response')))
+  const answers = await Promise.all(addresses.map((address) => once(get(`http://${address}/live/${name}.ts?from=1h`), 'response')))
   for (const [response] of answers) note(response, 'data')
 }
 
