@@ -156,6 +156,13 @@ test('three agents and their topics', async (all) => {
     },
   )
 
+  await all.test(variation('many short lines with a long key stay within the limit of a request'), async (t) => {
+    const file = await cluster.file('short-lines', Buffer.from('x\n'.repeat(300_000)))
+    const published = await shell(t, a, `polycast pub keyed --lines --key ${'k'.repeat(255)} --json < ${file}`)
+    assert.partialDeepStrictEqual(JSON.parse(published), { count: 300_000 })
+    await shell(t, a, 'polycast topic rm keyed')
+  })
+
   await all.test('a directory as standard input is refused', async (t) => {
     for (const flag of ['', '--lines'])
       assert.match(await refusal(t, a, `polycast pub folder ${flag} < ${cluster.directory}`, 2), /Standard input is a directory/)

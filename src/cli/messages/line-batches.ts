@@ -3,19 +3,18 @@ import { PassThrough, type Readable } from 'node:stream'
 import { MAX_PAYLOAD_BYTES } from '../../core/live/message-records.ts'
 import { failure } from '../client/failure.ts'
 
-/** Bytes that are read ahead while the caller is busy. */
-const AHEAD_BYTES = 128 * 1024
 const LINE_FEED = 0x0a
 const EMPTY_LINE = Buffer.of(LINE_FEED)
 
-/** Yields pieces that end at a line's end or the input's. Text with a UTF-16 byte-order mark becomes UTF-8. Errors: message-too-long. */
-export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
+/**
+ * Yields pieces that end at a line's end or the input's. A piece has all lines that came while the caller was busy, up to about
+ * `aheadBytes`. Text with a UTF-16 byte-order mark becomes UTF-8. Errors: message-too-long.
+ */
+export async function* wholeLines(input: Readable, aheadBytes: number): AsyncGenerator<Buffer> {
   const { asUtf8 } = await import('../../system/files/text-file.ts')
-  const ahead = input.pipe(new PassThrough({ highWaterMark: AHEAD_BYTES }))
-  input.on('error', (error) => ahead.destroy(error))
   let begun: Uint8Array[] = []
   let begunBytes = 0
-  for await (const piece of asUtf8(ahead)) {
+  for await (const piece of asUtf8(readAhead(input, aheadBytes))) {
     const end = piece.lastIndexOf(LINE_FEED) + 1
     if (end > 0) {
       yield Buffer.concat([...begun, piece.subarray(0, end)])
@@ -29,4 +28,16 @@ export async function* wholeLines(input: Readable): AsyncGenerator<Buffer> {
     if (begunBytes > MAX_PAYLOAD_BYTES + 1) throw await failure('message-too-long', { limit: MAX_PAYLOAD_BYTES })
   }
   if (begunBytes > 0) yield Buffer.concat(begun)
+}
+
+/** A stream's iterator yields one buffer at a time, however many are waiting. So the others are joined to it here. */
+async function* readAhead(input: Readable, aheadBytes: number): AsyncGenerator<Buffer> {
+  const ahead = input.pipe(new PassThrough({ readableHighWaterMark: aheadBytes }))
+  input.on('error', (error) => ahead.destroy(error))
+  for await (const first of ahead as AsyncIterable<Buffer>) {
+    const waiting = [first]
+    for (let bytes = first.length; bytes < aheadBytes && ahead.readableLength > 0; bytes += waiting.at(-1)!.length)
+      waiting.push(ahead.read() as Buffer)
+    yield Buffer.concat(waiting)
+  }
 }

@@ -21,6 +21,10 @@ interface PubOptions {
 }
 
 const ROUTE = 'POST /v1/topics/{topic}'
+/** Each request of lines waits for a sync, so larger ones are quicker. */
+const LINES_BYTES = 2 * 1024 * 1024
+/** The agent repeats a key for each line, which can make a request 130 times as large. That must stay below its limit of 64 MiB. */
+const KEYED_LINES_BYTES = 128 * 1024
 
 export async function pub(context: Context, topic: string, payload: string | undefined, options: PubOptions): Promise<number> {
   // An open standard input would keep the process alive.
@@ -31,7 +35,8 @@ export async function pub(context: Context, topic: string, payload: string | und
     throw await failure('usage', { reason: 'Give a payload, or - to type it and end with Ctrl-D.' })
   const request = { path: await topicPath(topic), query: { lines, key, ttl, report }, isFrequent: true }
   const isGiven = payload !== undefined && payload !== '-'
-  if (lines === true && !isGiven) return tell(context, await publishLines(context, request))
+  if (lines === true && !isGiven)
+    return tell(context, await publishLines(context, request, key === undefined ? LINES_BYTES : KEYED_LINES_BYTES))
   const bytes = isGiven ? await bytesOf(payload) : await readInput(MAX_PAYLOAD_BYTES)
   return tell(context, await context.api.json(ROUTE, { ...request, bytes }))
 }
@@ -46,13 +51,13 @@ async function bytesOf(payload: string): Promise<Uint8Array> {
 }
 
 /** Waits for an agent that restarts, and repeats the request that got no answer. Its number keeps the agent from writing it twice. */
-async function publishLines(context: Context, request: Request<typeof ROUTE>): Promise<Published> {
+async function publishLines(context: Context, request: Request<typeof ROUTE>, requestBytes: number): Promise<Published> {
   // An agent that is not there at the start is a mistake, and is not waited for.
   await context.api.json('GET /healthz', { isFrequent: true })
   const [agent, id] = [Absence.endless(context), crypto.randomUUID()]
   let all: Published | undefined
   let number = 0
-  for await (const bytes of wholeLines(await standardInput())) {
+  for await (const bytes of wholeLines(await standardInput(), requestBytes)) {
     const numbered = { ...request, bytes, headers: { 'polycast-writer': `${id}:${number++}` } }
     all = sum(all, await agent.answerTo(() => context.api.json(ROUTE, numbered)))
   }
