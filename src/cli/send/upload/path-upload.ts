@@ -112,9 +112,10 @@ class Uploader {
 
   /** Returns the content id. */
   async #bring(id: string): Promise<string> {
-    const [{ encodeManifest }, { UploadWindows }] = await Promise.all([
+    const [{ encodeManifest }, { UploadWindows }, { discard }] = await Promise.all([
       import('../../../agent/transfer/data-plane/uploads/upload-format.ts'),
       import('../../../agent/transfer/data-plane/uploads/upload-windows.ts'),
+      import('../../../agent/transfer/data-plane/buffers/discard.ts'),
     ])
     const [requests, source] = [this.#requests, this.#source]
     const manifest = await source.manifest((readBytes) => this.#draw('reading', readBytes))
@@ -131,7 +132,7 @@ class Uploader {
     }
     const windows = new UploadWindows(manifest, plan)
     const mayCompress = this.#announcement.order.compress !== false
-    await new WindowSender({ requests, source, windows, id, onTaken, mayCompress }).run(this.#context.interrupted)
+    await new WindowSender({ requests, source, windows, id, onTaken, mayCompress, discard }).run(this.#context.interrupted)
     source.requireUnchanged()
     await requests.ask('POST /v1/uploads/{id}/finish', { path: { id } })
     return toHex(manifest.swarmId)

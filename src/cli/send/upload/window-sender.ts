@@ -13,6 +13,8 @@ interface Parts {
   /** Called for each window that the agent has taken, with its bytes that were sent, their size on the wire, and all its bytes. */
   readonly onTaken: (sentBytes: number, wireBytes: number, bytes: number) => void
   readonly mayCompress: boolean
+  /** Frees a buffer without waiting for the garbage collector. */
+  readonly discard: (bytes: Uint8Array) => void
 }
 
 const WINDOWS_AT_ONCE = 4
@@ -57,7 +59,7 @@ export class WindowSender {
   }
 
   async #send(window: UploadWindow, signal: AbortSignal): Promise<void> {
-    const { requests, windows, source, id, onTaken, mayCompress } = this.#parts
+    const { requests, windows, source, id, onTaken, mayCompress, discard } = this.#parts
     const [first, count] = window.run
     const missingBytes = windows.missingBytesOf(window.run)
     const bytes = windows.bodyOf(window, mayCompress && this.#isLineSlow)
@@ -74,7 +76,12 @@ export class WindowSender {
     if (answer === undefined || tookMs > 4 * QUICK_MS) this.#sentBytes = Math.max(MIN_SENT_BYTES, this.#sentBytes / 2)
     else if (tookMs < QUICK_MS && missingBytes > this.#sentBytes / 2) this.#sentBytes = Math.min(MAX_SENT_BYTES, this.#sentBytes * 2)
     this.#isLineSlow = (1000 * WINDOWS_AT_ONCE * missingBytes) / tookMs < QUICK_BYTES_PER_SEC
-    if (answer !== undefined) return onTaken(missingBytes, windows.wireBytesIn(bytes), window.bytes.length)
+    if (answer !== undefined) {
+      onTaken(missingBytes, windows.wireBytesIn(bytes), window.bytes.length)
+      // The agent has read the whole body, so the socket needs it no more. A short one lies in a pool of buffers.
+      if (bytes.length === bytes.buffer.byteLength) discard(bytes)
+      return
+    }
     for (const part of missingBytes > MIN_SENT_BYTES ? windows.split(window) : [window]) await this.#send(part, signal)
   }
 }
