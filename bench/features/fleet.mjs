@@ -126,8 +126,8 @@ export class Fleet {
   }
 
   /**
-   * Gives one side of a comparison. It times `work`, and then throws unless the source, a file or a directory, equals the copy of each host.
-   * `copyAt` gives that copy's path.
+   * Gives one side of a comparison. It times `work`, and then throws unless the source, a file or a directory, equals the copy of each
+   * host. `copyAt` gives that copy's path.
    */
   copying({ source, bytes, hosts = RECEIVERS }, copyAt, work) {
     return async () => {

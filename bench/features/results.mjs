@@ -20,7 +20,14 @@ export class Results {
   }
 
   fail(row, reason) {
-    this.#failures.push([row, '', '', `**NOT MEASURED: ${reason.trim().split('\n')[0].slice(0, MAX_REASON_CHARS).replaceAll('|', '\\|')}**`, '', ''])
+    this.#failures.push([
+      row,
+      '',
+      '',
+      `**NOT MEASURED: ${reason.trim().split('\n')[0].slice(0, MAX_REASON_CHARS).replaceAll('|', '\\|')}**`,
+      '',
+      '',
+    ])
   }
 
   table() {

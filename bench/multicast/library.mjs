@@ -2,7 +2,9 @@
  * Sends or receives one file with `polycast/multicast` and `node:dgram` alone, as a program that uses the library would.
  *
  *   node bench/multicast/library.mjs send ADDRESS FILE BYTES_PER_SEC NAME…
- *   node bench/multicast/library.mjs receive ADDRESS SENDER NAME FILE PROGRAM ARGUMENT     runs `PROGRAM FILE ARGUMENT` once the file is whole
+ *   node bench/multicast/library.mjs receive ADDRESS SENDER NAME FILE PROGRAM ARGUMENT
+ *
+ * A receiver runs `PROGRAM FILE ARGUMENT` once its file is whole.
  */
 import { execFile } from 'node:child_process'
 import { createSocket } from 'node:dgram'
