@@ -18,7 +18,8 @@ export const GOSSIP_ROWS = {
 
 const [SERF_PORT, LIBRARY_PORT] = [7956, 7966]
 const KEY = randomBytes(32).toString('base64')
-const HEARD_LIMIT_MS = 10_000
+/** Gossip may miss a member, which then gets the event by an exchange of state. Each member begins one every 30 s. */
+const HEARD_LIMIT_MS = 70_000
 /** Serf gossips at this interval. A random pause before each run keeps the runs from falling in step with it. */
 const GOSSIP_INTERVAL_MS = 200
 const GOSSIP_RUNS = 5
@@ -29,6 +30,7 @@ async function events(row) {
   const rpc = await startSerf(fleet)
   await compareWays(row, { by: 'command', counts: [1] }, [commands(fleet, polycast), commands(fleet, ['serf'])])
   const api = {
+    tool: 'Polycast',
     async send(payloads) {
       for (const text of payloads) await client.call('api', 'POST', '/v1/events', { name: 'note', text })
     },
@@ -54,12 +56,16 @@ async function library(row) {
   }
   for (const one of fleet.clients)
     await until('the library knows all members', async () => (await one.call('nodeMembers')) === MEMBERS.length)
-  const node = { send: (payloads) => client.call('nodeEvents', payloads), ask: (text) => client.call('nodeQuery', text, MEMBERS.length) }
+  const node = {
+    tool: 'Polycast',
+    send: (payloads) => client.call('nodeEvents', payloads),
+    ask: (text) => client.call('nodeQuery', text, MEMBERS.length),
+  }
   await compareWays(row, { by: 'gossip library', counts: [1, near(row.random, 25)] }, [node, rpc])
   for (const one of fleet.clients) await one.call('closeNode')
 }
 
-/** Each of the two ways can `send` events with some payloads, and `ask` a query, which gives the answers. */
+/** Each of the two ways names its `tool`. It can `send` events with some payloads, and `ask` a query, which gives the answers. */
 async function compareWays({ fleet, random, compare }, { by, counts }, ways) {
   const bytes = near(random, 200)
   const payload = () => noise(random, bytes).toString('hex').slice(0, bytes)
@@ -85,7 +91,7 @@ async function untilHeard(fleet, way, payloads) {
     })
     return promise.finally(() => watcher.close())
   })
-  const all = secondsOf(() => within(HEARD_LIMIT_MS, 'not all members heard all events', Promise.all(heard)))
+  const all = secondsOf(() => within(HEARD_LIMIT_MS, `not all members heard all events of ${way.tool}`, Promise.all(heard)))
   const [seconds] = await Promise.all([all, way.send(payloads)])
   return seconds
 }
@@ -104,6 +110,7 @@ function heardAt(fleet, k) {
 /** `serf query` runs until its timeout, so a query counts as done when the command has printed all answers. */
 function commands(fleet, program) {
   return {
+    tool: program[0] === 'serf' ? 'Serf' : 'Polycast',
     send: ([payload]) => fleet.run(0, `${program[0] === 'serf' ? 'serf event -coalesce=false' : 'polycast event'} note ${payload}`),
     async ask(payload) {
       const answers = []
@@ -125,5 +132,9 @@ async function startSerf(fleet) {
     await until('Serf knows all members', async () => (await fleet.run(k, 'serf members')).match(/alive/g).length === MEMBERS.length)
   const [client] = fleet.clients
   await client.call('openSerf')
-  return { send: (payloads) => client.call('serfEvents', payloads), ask: (payload) => client.call('serfQuery', payload, MEMBERS.length) }
+  return {
+    tool: 'Serf',
+    send: (payloads) => client.call('serfEvents', payloads),
+    ask: (payload) => client.call('serfQuery', payload, MEMBERS.length),
+  }
 }
