@@ -78,8 +78,8 @@ export class WindowSender {
     this.#isLineSlow = (1000 * WINDOWS_AT_ONCE * missingBytes) / tookMs < QUICK_BYTES_PER_SEC
     if (answer !== undefined) {
       onTaken(missingBytes, windows.wireBytesIn(bytes), window.bytes.length)
-      // The agent has read the whole body, so the socket needs it no more. A short one lies in a pool of buffers.
-      if (bytes.length === bytes.buffer.byteLength) discard(bytes)
+      // The agent has read the whole body, so the socket needs it no more.
+      discard(bytes)
       return
     }
     for (const part of missingBytes > MIN_SENT_BYTES ? windows.split(window) : [window]) await this.#send(part, signal)

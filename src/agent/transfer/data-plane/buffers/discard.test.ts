@@ -19,6 +19,12 @@ test('memory that others may use is not discarded: a small part of a buffer, and
   assert.deepEqual([shared[0], shared.length, part[999], part.buffer.byteLength], [7, 300_000, 7, 300_000])
 })
 
+test("a short Buffer is not discarded, because it lies in Node's pool", () => {
+  const pooled = Buffer.from('short')
+  discard(pooled)
+  assert.equal(pooled.toString(), 'short')
+})
+
 test('bytes that the data plane has read are freed by any view of them, and no others are', () => {
   const read = noteRead(new Uint8Array(300_000))
   const other = new Uint8Array(300_000)

@@ -3,7 +3,7 @@
  * per multicast block it collected the whole heap every 9 MB (measured: a third of a receiver's CPU). The buffers of long reads are kept
  * for a moment instead, and go back to the data plane with the next read.
  */
-import { MessageChannel } from 'node:worker_threads'
+import { isMarkedAsUntransferable, MessageChannel } from 'node:worker_threads'
 import { handOver } from '../../../../system/threads/thread-port.ts'
 import { affordable } from '../../../../system/memory/process-limits.ts'
 
@@ -24,7 +24,7 @@ let spareTimer: NodeJS.Timeout | undefined
 
 /** Frees a buffer, which is empty afterwards. A part of a pool and shared memory are left alone. */
 export function discard({ buffer, byteLength }: Uint8Array): void {
-  if (!(buffer instanceof ArrayBuffer) || buffer.byteLength - byteLength > 65_536) return
+  if (!(buffer instanceof ArrayBuffer) || buffer.byteLength - byteLength > 65_536 || isMarkedAsUntransferable(buffer)) return
   // The transfer detaches the buffer, and the closed port drops it.
   nobody.postMessage(undefined, [buffer])
 }
