@@ -52,8 +52,8 @@ function blocksOf(path: string, plan: CutPlan, shapes: readonly { bytes: number;
 test('blocks of any length give the entries of the reference chunker, and each run lies whole in one lane', async (t) => {
   const path = join(fastDirectory(t), 'source')
   writeFileSync(path, BYTES)
-  const property = fc.property(shapeLists, fc.integer({ min: 1, max: 9 }), async (shapes, runChunks) => {
-    const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, runChunks, blockBytes: BLOCK_BYTES, copy: undefined }
+  const property = fc.property(shapeLists, fc.integer({ min: 1, max: 9 }), async (shapes, strideChunks) => {
+    const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, strideChunks, blockBytes: BLOCK_BYTES, copy: undefined }
     const lanes = [cutterOf(plan), cutterOf(plan), cutterOf(plan)]
     const reversed = blocksOf(path, plan, shapes).toReversed()
     const cuts = (await Promise.all(reversed.map((block) => lanes[block.number % 3]!.cutter.cut(block)))).toReversed()
@@ -63,8 +63,8 @@ test('blocks of any length give the entries of the reference chunker, and each r
     )
     assert.deepEqual(Buffer.concat(cuts.map((cut) => cut.hashes)), hashes)
     if (shapes.some(({ isShort }) => isShort)) return
-    for (let firstChunk = 0; firstChunk < lengths.length; firstChunk += runChunks) {
-      const count = Math.min(runChunks, lengths.length - firstChunk)
+    for (let firstChunk = 0; firstChunk < lengths.length; firstChunk += strideChunks) {
+      const count = Math.min(strideChunks, lengths.length - firstChunk)
       const kept = lanes.flatMap(({ content }) => content.kept({ firstChunk, count, bytes: 0 })?.bytes ?? [])
       assert.deepEqual(Buffer.concat(kept), BYTES.subarray(offsets[firstChunk], offsets[firstChunk + count]))
     }
@@ -78,7 +78,7 @@ test('a file that has become shorter fails its block, and a stopped order ends t
   const path = join(fastDirectory(t), 'source')
   writeFileSync(path, BYTES.subarray(0, 12_000))
   const order = new CutOrder()
-  const plan = { order: order.memory, averageBytes: AVERAGE_BYTES, runChunks: 4, blockBytes: BLOCK_BYTES, copy: undefined }
+  const plan = { order: order.memory, averageBytes: AVERAGE_BYTES, strideChunks: 4, blockBytes: BLOCK_BYTES, copy: undefined }
   const [, second, third] = blocksOf(path, plan, [{ bytes: BLOCK_BYTES, isShort: false }])
   const { cutter } = cutterOf(plan)
   const waiting = cutter.cut(second!)
@@ -104,8 +104,8 @@ function guessesOf(rangeSizes: readonly number[], pieceBytes: number): GuessedCh
 }
 
 /** Cuts a download in order, checks its entries, and returns how many of its bytes were read back. */
-async function cutDownload(guesses: GuessedChunks[], shapes: Parameters<typeof blocksOf>[2], runChunks: number): Promise<number> {
-  const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, runChunks, blockBytes: BLOCK_BYTES, copy: undefined }
+async function cutDownload(guesses: GuessedChunks[], shapes: Parameters<typeof blocksOf>[2], strideChunks: number): Promise<number> {
+  const plan = { order: new CutOrder().memory, averageBytes: AVERAGE_BYTES, strideChunks, blockBytes: BLOCK_BYTES, copy: undefined }
   let readBytes = 0
   const read: CutterTools['read'] = ([range], buffer, skipBytes) => {
     assert.ok(skipBytes >= 0 && skipBytes + buffer.length <= range!.bytes, 'a read within the ranges of its block')
@@ -124,8 +124,8 @@ async function cutDownload(guesses: GuessedChunks[], shapes: Parameters<typeof b
 test('a download whose ranges were cut while they arrived has the entries of the reference chunker, wherever they begin', async () => {
   const rangeSizes = fc.array(fc.integer({ min: 100, max: 20_000 }), { minLength: 1, maxLength: 4 })
   const [pieces, runs] = [fc.integer({ min: 30, max: 3000 }), fc.integer({ min: 1, max: 9 })]
-  const property = fc.property(rangeSizes, pieces, shapeLists, runs, async (sizes, pieceBytes, shapes, runChunks) => {
-    await cutDownload(guessesOf(sizes, pieceBytes), shapes, runChunks)
+  const property = fc.property(rangeSizes, pieces, shapeLists, runs, async (sizes, pieceBytes, shapes, strideChunks) => {
+    await cutDownload(guessesOf(sizes, pieceBytes), shapes, strideChunks)
   })
   await fc.assert(property, { seed: 1, numRuns: 100 })
 })

@@ -146,7 +146,7 @@ export class BlockCutter {
   /** Passes the turn on, once `chunker` is at the block's end. Returns the lengths of the chunks that this thread hashes. */
   #passTurn(block: Block, before: CutState, ended: readonly number[], chunker: Chunker): number[] {
     const lengths = [...before.lengths, ...ended, ...(block.endsWith === 'byte' ? chunker.finish() : [])]
-    const unfinished = block.endsWith === 'run' ? (before.firstChunk + lengths.length) % this.#plan.runChunks : 0
+    const unfinished = block.endsWith === 'run' ? (before.firstChunk + lengths.length) % this.#plan.strideChunks : 0
     const waiting = lengths.splice(Math.max(0, lengths.length - unfinished))
     this.#order.pass(block.number, {
       pendingBytes: chunker.pendingBytes,
@@ -160,13 +160,13 @@ export class BlockCutter {
 
   /** Hashes the chunks that lie in `memory` from `start` on, and keeps each run. */
   #hash(firstChunk: number, lengths: readonly number[], memory: Payload, start: number): Uint8Array {
-    const { runChunks } = this.#plan
+    const { strideChunks } = this.#plan
     const hashes = new Uint8Array(lengths.length * HASH_BYTES)
     let run = { index: 0, at: start }
     let at = start
     for (const [index, length] of lengths.entries()) {
       hashes.set(blake3(memory.bytes.subarray(at, (at += length))), index * HASH_BYTES)
-      if ((firstChunk + index + 1) % runChunks !== 0 && index + 1 < lengths.length) continue
+      if ((firstChunk + index + 1) % strideChunks !== 0 && index + 1 < lengths.length) continue
       this.#tools.keep(firstChunk + run.index, index + 1 - run.index, memory.holding(memory.bytes.subarray(run.at, at)))
       run = { index: index + 1, at }
     }

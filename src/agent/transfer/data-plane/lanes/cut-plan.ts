@@ -8,7 +8,7 @@ export interface CutPlan {
   readonly order: SharedArrayBuffer
   readonly averageBytes: number
   /** The chunks that stay together in memory: those of the longest frame. */
-  readonly runChunks: number
+  readonly strideChunks: number
   /** The length of the longest block. */
   readonly blockBytes: number
   /** Set if the store keeps a copy of the source. */
@@ -44,8 +44,8 @@ export interface CutBlock {
 }
 
 /** The most bytes before a block that can belong to its first run. */
-export function leadBytes({ averageBytes, runChunks }: Pick<CutPlan, 'averageBytes' | 'runChunks'>): number {
-  return runChunks * averageBytes * MAX_CHUNK_FACTOR
+export function leadBytes({ averageBytes, strideChunks }: Pick<CutPlan, 'averageBytes' | 'strideChunks'>): number {
+  return strideChunks * averageBytes * MAX_CHUNK_FACTOR
 }
 
 /** The parts of consecutive ranges that hold `bytes` after their first `skipBytes`. */

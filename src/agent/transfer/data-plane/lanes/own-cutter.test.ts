@@ -11,7 +11,7 @@ import { ownCutter } from './own-cutter.ts'
 const BYTES = randomBytes('source', 20_000)
 
 function cut(range: { path: string; fd?: number; position: number }, stallTimeoutMs = 60_000): Promise<CutBlock> {
-  const plan = { order: new CutOrder().memory, averageBytes: 256, runChunks: 4, blockBytes: BYTES.length, copy: undefined }
+  const plan = { order: new CutOrder().memory, averageBytes: 256, strideChunks: 4, blockBytes: BYTES.length, copy: undefined }
   const cutter = ownCutter(plan, { keep: (_first, _count, run) => run.release(), stallTimeoutMs, signal: new AbortController().signal })
   const ranges = [{ ...range, bytes: BYTES.length }]
   return cutter.cut({ number: 0, offset: 0, bytes: BYTES.length, ranges, rangesFrom: 0, endsWith: 'byte' })

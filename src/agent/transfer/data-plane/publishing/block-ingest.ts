@@ -108,7 +108,7 @@ export class BlockIngest {
     this.#isAlone = input.stream !== undefined
     this.#totalBytes = this.#isAlone ? Infinity : input.totalBytes
     const blockBytes = this.#needsLanes ? laneBlockBytes : Math.min(Math.max(1, input.totalBytes), Math.max(leastBytes, OWN_BLOCK_BYTES))
-    this.#plan = { order: this.#order.memory, averageBytes, runChunks: strideChunks, blockBytes, copy: input.copy }
+    this.#plan = { order: this.#order.memory, averageBytes, strideChunks, blockBytes, copy: input.copy }
   }
 
   /** The content's first `bytes` can be read now. */
@@ -221,12 +221,12 @@ export class BlockIngest {
 
   async #cut(lane: number): Promise<void> {
     const { stream, meter, rangesOf, abort } = this.#input
-    const { blockBytes, runChunks, averageBytes } = this.#plan
+    const { blockBytes, strideChunks, averageBytes } = this.#plan
     const offset = this.#dealtBytes
     const end = Math.min(this.#blockEnd, this.#readableBytes)
     this.#isAllDealt = end === this.#totalBytes
     const isFlushed = this.#isAllDealt || (stream?.isUrgent === true && end === this.#readableBytes)
-    this.#isRunOpen = !isFlushed && end - offset >= Math.min(blockBytes, runChunks * averageBytes)
+    this.#isRunOpen = !isFlushed && end - offset >= Math.min(blockBytes, strideChunks * averageBytes)
     const endsWith = isFlushed ? 'byte' : this.#isRunOpen ? 'run' : 'chunk'
     const rangesFrom = Math.max(0, offset - leadBytes(this.#plan))
     const ranges = rangesOf(rangesFrom, end - rangesFrom)
