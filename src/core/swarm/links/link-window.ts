@@ -294,8 +294,8 @@ export class LinkWindow implements UplinkUser {
   #measureRate(now: number): void {
     if (this.#ratedAt === 0 || this.isEmpty) {
       // A window of one long frame runs empty after each. Without this lower bound, a slow start would keep it that small for good.
-      const bytes = this.#ackedBytes - this.#ratedBytes
-      if (bytes >= LONG_FRAME_BYTES) this.#ackRate = Math.max(this.#ackRate, bytes / Math.max(1, now - this.#ratedAt))
+      if (2 * (this.#frames[0]?.bytes ?? 0) >= LONG_FRAME_BYTES)
+        this.#ackRate = Math.max(this.#ackRate, (this.#ackedBytes - this.#ratedBytes) / Math.max(1, now - this.#ratedAt))
       this.#ratedAt = now
       this.#ratedBytes = this.#ackedBytes
     } else if (now - this.#ratedAt >= RATE_PERIOD_MS) {
