@@ -72,6 +72,7 @@ export class ContentSync<Content extends ContentCore> {
     const { manifest, placements } = content.load()
     content.takeFields(manifest)
     await content.writesEnded()
+    content.fresh.completed(content.loans.isEmpty)
     const ownBytes = placements[0]?.start ?? content.totalBytes ?? 0
     const isKept = content.isPinned || (content.placedAt === undefined && content.dest === undefined)
     const stamp = await this.#syncAll(ownBytes, isKept).catch(content.onDiskError)

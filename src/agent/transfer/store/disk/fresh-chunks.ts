@@ -50,11 +50,14 @@ export class FreshChunks {
     return false
   }
 
-  /** The content is complete and synced. The time of the sync is no pause. With `isFinal` the store writes no more to the file. */
+  /**
+   * The content is complete. Call it before the last sync, so that a change during the sync ends the pass, and after it, because the time
+   * of the sync is no pause. With `isFinal` the store writes no more to the file.
+   */
   completed(isFinal: boolean): void {
     if (this.#pass === undefined) return
     this.#pass.usedAt = this.#now()
-    this.#pass.changedAt = isFinal ? this.#changedAt() : undefined
+    this.#pass.changedAt = isFinal ? (this.#pass.changedAt ?? this.#changedAt()) : undefined
   }
 
   /** No order needs the complete content any more. The pass goes on, because the client of a get reads after the get has ended. */
